@@ -7,7 +7,7 @@ use bellwether::stores::settings::parse_store;
 use bellwether::time::WallTime;
 use bellwether_core::locks::PeerOperation::{ListSessions, RenewSession};
 use bellwether_core::locks::{
-    Answer, Call, Claimant, Failure, LockName, Operation, Purpose, SessionId, SessionRecord, Slot, Space, Subject,
+    Answer, Call, Claimant, Failure, LockName, Operation, Purpose, SessionId, SessionRecord, Slot, Subject,
 };
 use bellwether_core::model::StoreKind;
 use serde_json::{Value, json};
@@ -19,6 +19,20 @@ use crate::lease::{LeaseFixture, NAME};
 
 const ID: SessionId = SessionId(1);
 const NOW: WallTime = WallTime::from_unix_nanos(1 << 60);
+
+fn claimant(purpose: Purpose) -> Claimant {
+    let identity = Identity::new("web-0");
+    Claimant {
+        session: ID,
+        identity,
+        epoch: Epoch(0),
+        lease: None,
+        since: NOW,
+        purpose,
+        process: None,
+        from_line: true,
+    }
+}
 
 #[test]
 fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools() -> Result<()> {
@@ -47,9 +61,8 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
             admin.patch(&path, Content::MergePatch, &json!({ "metadata": metadata }))?.ok().map(drop)
         })
     };
-    let identity = Identity::new("web-0");
     let session =
-        SessionRecord { identity: identity.clone(), lease: PATIENCE, renewed: NOW, age: None, has_gone: false };
+        SessionRecord { identity: Identity::new("web-0"), lease: PATIENCE, renewed: NOW, age: None, has_gone: false };
     let slot = Slot { name: LockName::parse("import").map_err(|why| anyhow!(why))?, index: 0 };
 
     // With the rights for jobs, a process could take locks and never release them.
@@ -70,27 +83,18 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     apply_templates(server, namespace, &[ROLE_FILE], &["--set", "lock.kind=lease,rbac.locks=true"])?;
     wait_for_right("delete")?;
     let Answer::Written(first) = call(Operation::OpenSession(ID, session.clone()))? else { bail!("no session") };
-    let by = Claimant {
-        session: ID,
-        identity,
-        epoch: Epoch(0),
-        lease: None,
-        since: NOW,
-        purpose: Purpose::Lock,
-        process: None,
-        from_line: false,
-    };
     let of = StoreKind::Lease.capabilities().limits.shards_max;
-    for (space, index, purpose) in
-        [(Space::Members, 0, Purpose::Member { of, mark: None }), (Space::Shards, of - 1, Purpose::Shard { member: 0 })]
-    {
-        let slot = slot.name.clone().in_space(space).slot(index);
-        let claimed = call(Operation::Claim(slot.clone(), Claimant { purpose, ..by.clone() }))?;
+    for purpose in [Purpose::Member { of, mark: None }, Purpose::Shard { member: 0 }, Purpose::Waiter { requests: 1 }] {
+        let space = purpose.space();
+        let slot = slot.name.clone().in_space(space).slot(space.slots_max().min(of) - 1);
+        let claimed = call(Operation::Claim(slot.clone(), claimant(purpose)))?;
         let Answer::Claimed(claim, _) = claimed else { bail!("no claim in {space:?}") };
         ensure!(matches!(call(Operation::ListSpace(space))?, Answer::Claims(listed) if listed.len() == 1));
         ensure!(matches!(call(Operation::Release(slot, claim))?, Answer::Deleted { .. }));
     }
-    let Answer::Claimed(claim, _) = call(Operation::Claim(slot.clone(), by))? else { bail!("no claim") };
+    let Answer::Claimed(claim, _) = call(Operation::Claim(slot.clone(), claimant(Purpose::Lock)))? else {
+        bail!("no claim")
+    };
 
     change_all(json!({"labels": {"team": "shop"}, "finalizers": ["example.com/backup"]}))?;
     let renew = |version| call(Operation::Peer(RenewSession(ID, version, session.clone())));

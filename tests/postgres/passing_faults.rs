@@ -39,6 +39,21 @@ fn waiters_outlast_a_synchronous_replica_server_that_is_away_and_say_why() -> Re
 }
 
 #[test]
+fn a_waiter_that_starts_while_that_server_is_away_does_not_use_up_the_connections() -> Result<()> {
+    let server = Postgres::start()?;
+    assert_eq!(LockRun::start(lock(&server.url(), "true"))?.end()?.0, Some(0));
+    server.sql("ALTER SYSTEM SET synchronous_standby_names = 'away'; SELECT pg_reload_conf()")?;
+    let waiter = LockRun::start(lock(&server.url(), "true"))?;
+    wait_until(Moment::now().after(Duration::from_secs(12)));
+    // One for its claim, and one for a renewal.
+    let hanging: u32 = server.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")?.parse()?;
+    assert!(hanging <= 2, "{hanging}");
+    server.sql("ALTER SYSTEM RESET synchronous_standby_names; SELECT pg_reload_conf()")?;
+    assert_eq!(waiter.end()?.0, Some(0));
+    Ok(())
+}
+
+#[test]
 fn a_password_that_changes_before_its_file_is_no_final_refusal_but_a_wrong_one_is() -> Result<()> {
     let (server, folder) = (Postgres::start()?, tempfile::tempdir()?);
     let file = folder.path().join("password");

@@ -42,8 +42,8 @@ fn starters_that_race_through_a_pooler_create_the_schema_and_status_does_not() -
     assert_eq!(server.sql(HAS_SCHEMA)?, "f");
 
     let pooler = PgBouncer::start(&server, PoolMode::Transaction)?;
-    let pooled = format!("{}?schema=bellwether", pooler.url());
-    for run in [&url, &pooled, &url, &pooled].map(|url| LockRun::start(lock(url, "true"))) {
+    let behind_it = format!("{}?schema=bellwether", pooler.url());
+    for run in [&url, &behind_it, &url, &behind_it].map(|url| LockRun::start(lock(url, "true"))) {
         assert_eq!(run?.end()?, (Some(0), String::new()));
     }
     assert_eq!(server.sql("SELECT schemaname FROM pg_tables WHERE tablename = 'bellwether'")?, "bellwether");

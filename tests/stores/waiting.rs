@@ -166,9 +166,9 @@ mod soak {
         let far = Commands::new(&["--etcd-endpoints", &endpoint])?;
         let run = |mut command: Command| command.envs(control.map(|name| ("BELLWETHER_SABOTAGE", name))).status();
         let work = || {
-            while !is_over.load(Ordering::Relaxed)
-                && run(near.lock(&[], &format!("echo near >> book; sleep {turn}"))).is_ok()
-            {}
+            while !is_over.load(Ordering::Relaxed) {
+                run(near.lock(&[], &format!("echo near >> book; sleep {turn}"))).expect("the program starts");
+            }
         };
         std::thread::scope(|scope| {
             for _ in 0..4 {

@@ -162,27 +162,26 @@ impl Owner {
 }
 
 /// The process that uses a lock, as it has named itself. It is only shown to people.
+///
+/// It is one pointer, because each call and each shard has the room for one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Process {
-    pid: u32,
-    program: Arc<str>,
-}
+pub struct Process(Arc<(u32, Box<str>)>);
 
 impl Process {
     /// Any text will do, because a program's name is no reason to refuse a lock.
     pub fn new(pid: u32, program: &str) -> Self {
         let program = &program[..program.floor_char_boundary(PROGRAM_BYTES_MAX)];
-        Self { pid, program: program.replace(char::is_control, "?").into() }
+        Self(Arc::new((pid, program.replace(char::is_control, "?").into())))
     }
 
     /// Its id in its own container, or on its machine.
-    pub const fn pid(&self) -> u32 {
-        self.pid
+    pub fn pid(&self) -> u32 {
+        self.0.0
     }
 
     /// The name of its program, without arguments.
     pub fn program(&self) -> &str {
-        &self.program
+        &self.0.1
     }
 }
 

@@ -116,6 +116,9 @@ pub enum UnknownReason {
     /// The holder may have died. That is known after this time.
     #[error("its holder {0} may have died; that is known within {secs}s", secs = .1.as_secs() + 1)]
     SilentHolder(Identity, Duration),
+    /// Those in line have not taken a free slot. They lose their places within this time.
+    #[error("a waiter before this one may have died; that is known within {}s", .0.as_secs())]
+    SilentWaiter(Duration),
     /// Claims are possible again after this time.
     #[error("PostgreSQL has restarted or failed over; locks can be taken again within {}s", .0.as_secs() + 1)]
     NewServer(Duration),
@@ -131,7 +134,9 @@ impl UnknownReason {
     /// The time after which the result is known without anybody's help.
     pub const fn ends_in(&self) -> Option<Duration> {
         match self {
-            Self::SilentHolder(_, time) | Self::NewServer(time) | Self::Deletion(time) => Some(*time),
+            Self::SilentHolder(_, time) | Self::SilentWaiter(time) | Self::NewServer(time) | Self::Deletion(time) => {
+                Some(*time)
+            }
             Self::Store(_) | Self::Jeopardy | Self::Stopping => None,
         }
     }

@@ -67,7 +67,8 @@ impl Screen {
             let all = table.rows.iter().map(|row| row[column].as_str());
             let short = shorten_all(all.chain([table.titles[column]]), limit);
             for row in &mut cells {
-                row[column] = short[row[column].as_str()].clone();
+                let shortened = &short[row[column].as_str()];
+                row[column].clone_from(shortened);
             }
         }
         aligned(&cells).into_iter().chain(table.footer(rows))

@@ -59,8 +59,8 @@ impl LeaseError {
             // The next release of a lock makes room.
             ApiCode::Forbidden if fault.is_over_quota() => {
                 let fix = format!(
-                    "raise the quota on Leases in the namespace {namespace}: the election, each job, each session and each \
-                     held lock or shard needs one"
+                    "raise the quota on Leases in the namespace {namespace}: the election, each job, each session, each \
+                     held lock or shard, and each process in line for a lock needs one"
                 );
                 (Remedy::TimeOrPerson, Some(fix))
             }

@@ -34,6 +34,9 @@ const WAITS_BRIEFLY: &str = "set_config('lock_timeout', '50ms', true) <> ''";
 /// A condition that always holds. If the mark of a waiter is lost, only a notification is missing. If a release is lost,
 /// the slot has had no later claim, whose commit would have saved the release too. The audit of its process repeats it.
 const COMMITS_AT_ONCE: &str = "set_config('synchronous_commit', 'off', true) <> ''";
+/// A condition that always holds. A session counts only on the server that wrote it, and the commit of its first claim takes it
+/// to the replica servers. Each attempt is a new row: while such a server is away, each would keep a connection for its commit.
+const COMMITS_HERE: &str = "set_config('synchronous_commit', 'local', true) <> ''";
 
 impl Statement {
     pub(super) fn of(operation: &WithFailovers) -> Self {
@@ -294,9 +297,10 @@ fn read_sessions(job: String, condition: &str) -> Statement {
 
 /// An earlier row may have been lost, so the version counts each earlier timeline as a failover.
 fn create(part: &'static str, job: String, expression: &str, record: String) -> Statement {
+    let commit = if part == SESSIONS { COMMITS_HERE } else { "true" };
     let insert = format!(
         "INSERT INTO {TABLE} AS r ({COLUMNS}) SELECT {NEW_ROW}, ((s.timeline - 1) << 42) + s.clock, {expression}, NULL, NULL, NULL
-         FROM s WHERE {IS_SERVER} {IF_MISSING} {RETURNING}"
+         FROM s WHERE {IS_SERVER} AND {commit} {IF_MISSING} {RETURNING}"
     );
     Statement::new(part, job, &insert, vec![record])
 }

@@ -25,7 +25,7 @@ pub(super) const JOIN_AFTER: Duration = Duration::from_secs(2);
 const CLAIM_TIME: Duration = Duration::from_millis(500);
 /// Each further place waits this much longer for a silent first one, so that the order holds among the others.
 const PATIENCE_PER_PLACE: Duration = Duration::from_millis(250);
-/// Later places wait no longer. A request without `wait` then has its result within its time, on every store.
+/// Later places wait no longer. A request without `wait` then has its result within its time, if the store is near.
 const PATIENT_PLACES: u32 = 4;
 /// A process tries the slots of the line this far apart. It is odd, so that it reaches all.
 const INDEX_STEP: u16 = 389;
@@ -46,6 +46,8 @@ pub(super) struct Line {
     stall: Option<Stall>,
     /// When the process last saw one of those ahead take its turn, or join.
     moved_at: Option<Instant>,
+    /// When the process last gave up on some of those ahead.
+    passed_at: Option<Instant>,
     /// Records to delete.
     unwanted: Vec<(u16, Version)>,
     joins: u16,
@@ -111,6 +113,7 @@ impl Line {
             releases: 0,
             stall: None,
             moved_at: None,
+            passed_at: None,
             unwanted: Vec::new(),
             joins: 0,
             conflicts: 0,
@@ -143,7 +146,20 @@ impl Line {
 
     /// Whether those ahead need all free slots, and one of them has shown since then that it lives.
     pub(super) fn takes_all(&self, free: usize, since: Instant) -> bool {
-        self.requests_ahead() >= free && self.moved_at.is_some_and(|at| at >= since)
+        self.requests_ahead() >= free && self.has_moved(since)
+    }
+
+    pub(super) fn has_moved(&self, since: Instant) -> bool {
+        self.moved_at.is_some_and(|at| at >= since)
+    }
+
+    /// Whether the places of others have cost time since then.
+    pub(super) fn has_held_up(&self, since: Instant) -> bool {
+        self.has_others() || !self.unwanted.is_empty() || self.passed_at.is_some_and(|at| at >= since)
+    }
+
+    pub(super) const fn is_stalled(&self) -> bool {
+        self.stall.is_some()
     }
 
     /// `oldest` is the beginning of the longest wait in this process.
@@ -280,7 +296,7 @@ impl Line {
         let is_over = |it: &Stall| sent >= self.patience_ends(*it, cx.settings.store.limits);
         if let Some(stall) = self.stall.filter(|it| is_over(it) && !Protection::NoLineTimeout.is_off()) {
             self.unwanted.extend(self.ahead.drain(..stall.records).map(|record| (record.index, record.version)));
-            self.stall = None;
+            (self.stall, self.passed_at) = (None, Some(now));
         }
     }
 }

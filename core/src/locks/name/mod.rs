@@ -235,7 +235,9 @@ impl Name {
             self.meet_others(now);
         }
         let Some(mut line) = self.line.take() else { return };
-        line.settle(now, oldest, self.free_slots().next().is_some());
+        // The patience with those ahead does not begin anew with each request of an owner.
+        let has_free_slot = self.free_slots().next().is_some() || (self.waiters.is_empty() && line.is_stalled());
+        line.settle(now, oldest, has_free_slot);
         if line.has_others() && self.waits(now) {
             cx.effects.extend(cx.watch.need(now));
         }

@@ -127,8 +127,9 @@ impl Name {
         waiters.retain(|waiter| {
             let is_late = now.boot >= waiter.deadline.after(REPLY_TIMEOUT);
             let reply = (now.boot >= waiter.deadline).then(|| self.verdict(now, cx, waiter)).flatten();
-            let reply = reply.or_else(|| is_late.then(|| self.late_reply(cx)));
-            if reply.is_some() && waiter.has_wait() && self.away.len() < WAITERS_MAX {
+            let reply = reply.or_else(|| is_late.then(|| self.late_reply(cx, waiter)));
+            let asks_again = waiter.has_wait() || matches!(reply, Some(Reply::Unknown(UnknownReason::SilentWaiter(_))));
+            if reply.is_some() && asks_again && self.away.len() < WAITERS_MAX {
                 self.away.push(Away {
                     owner: waiter.owner.clone(),
                     since: waiter.since,
@@ -143,10 +144,13 @@ impl Name {
         }
     }
 
-    /// A line that does not move is removed sooner than this.
-    fn late_reply(&self, cx: &Context) -> Reply {
-        let front = self.line.as_ref().and_then(|line| line.front()).filter(|_| cx.failure.is_none());
-        front.map_or_else(|| Reply::Unknown(cx.why_no_answer()), |front| Reply::Held(front.clone()))
+    /// Far from the store, one request is too short to remove dead waiters. An owner that took that for a held lock would give
+    /// up, and so would each later one.
+    fn late_reply(&self, cx: &Context, waiter: &Waiter) -> Reply {
+        let line = self.line.as_ref().filter(|line| cx.failure.is_none() && line.has_held_up(waiter.arrived));
+        let Some(line) = line else { return Reply::Unknown(cx.why_no_answer()) };
+        let front = line.front().filter(|_| line.has_moved(waiter.arrived));
+        front.cloned().map_or(Reply::Unknown(UnknownReason::SilentWaiter(REPLY_TIMEOUT)), Reply::Held)
     }
 
     /// Why this request cannot have the lock. `None`: it may still get it, or a call will tell.

@@ -28,7 +28,7 @@ fn result(kind: StoreKind, request: TimingsRequest) -> Option<CommandResult> {
                 command.handle_reply(now(&stage), reply.into());
             }
             Some(CommandAction::Start(_, times)) => {
-                (until, end) = (Some(times.until.boot()), stage.now + interval * 3 + SECOND)
+                (until, end) = (Some(times.until.boot()), stage.now + interval * 3 + SECOND);
             }
             Some(CommandAction::Extend(times)) => until = Some(times.until.boot()),
             Some(CommandAction::Tell(_)) => {}
@@ -45,12 +45,12 @@ fn result(kind: StoreKind, request: TimingsRequest) -> Option<CommandResult> {
 
 /// The accepted timings of this lease: from the shortest to the longest interval, with margins from 10 ms to most of it.
 fn accepted(lease: Duration) -> Vec<TimingsRequest> {
-    let least = Duration::from_millis(10);
+    let shortest = Duration::from_millis(10);
     let mut all = vec![TimingsRequest { lease_ttl: Some(lease), ..TimingsRequest::default() }];
-    for margin in [least, lease / 5, lease / 2, lease.saturating_sub(SECOND * 6 / 10)] {
-        for attempt in [least, SECOND / 10, SECOND] {
+    for margin in [shortest, lease / 5, lease / 2, lease.saturating_sub(SECOND * 6 / 10)] {
+        for attempt in [shortest, SECOND / 10, SECOND] {
             let longest = lease.saturating_sub(margin + attempt * 2);
-            all.extend([least, longest / 2, longest * 3 / 4, longest].map(|interval| TimingsRequest {
+            all.extend([shortest, longest / 2, longest * 3 / 4, longest].map(|interval| TimingsRequest {
                 lease_ttl: Some(lease),
                 keepalive_interval: Some(interval),
                 attempt_timeout: Some(attempt),

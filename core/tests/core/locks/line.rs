@@ -44,7 +44,7 @@ impl Contest {
         Self { stage, of: 1, turn, workers: workers.collect(), turns: 0, most_missed: 0 }
     }
 
-    fn is_fair_for(mut self, time: Duration) -> bool {
+    fn stays_fair_for(mut self, time: Duration) -> bool {
         self.play(time);
         self.most_missed <= 2 * self.workers.len()
     }
@@ -126,7 +126,7 @@ fn is_granted(stage: &Stage, ticket: Ticket) -> bool {
 fn serves_a_distant_waiter(kind: StoreKind, of: u16, turn: Duration, time: Duration) -> bool {
     let mut contest = Contest { of, ..Contest::new(kind, &[0, 1, 2, 3, 4], turn) };
     contest.stage[4].distance = SECOND / 10;
-    contest.is_fair_for(time)
+    contest.stays_fair_for(time)
 }
 
 rule!(a_distant_waiter_gets_its_turn_among_long_ones, NoLine, {
@@ -145,14 +145,14 @@ fn no_waiter_starves_however_the_waiters_are_spread_and_whether_or_not_they_have
     for (spread, watch) in spreads.into_iter().flat_map(|it| [(it, Watch::Works), (it, Watch::NeverBegins)]) {
         let mut contest = Contest::new(StoreKind::Postgres, spread, SECOND * 2);
         contest.stage.watch = watch;
-        assert!(contest.is_fair_for(SECOND * 70), "{spread:?}");
+        assert!(contest.stays_fair_for(SECOND * 70), "{spread:?}");
     }
 }
 
 #[test]
 fn a_line_keeps_the_lock_busy() {
     for kind in StoreKind::ALL {
-        let mut contest = Contest::new(kind, &Vec::from_iter(0..20), SECOND / 5);
+        let mut contest = Contest::new(kind, &(0..20).collect::<Vec<_>>(), SECOND / 5);
         contest.play(SECOND * 20);
         assert!(places(&contest.stage) > 5 && contest.turns >= 75, "{kind:?}: {} turns", contest.turns);
     }
@@ -204,6 +204,21 @@ rule!(dead_waiters_do_not_keep_a_request_without_a_wait_from_a_free_lock, NoLine
         matches!(stage.ask(0, "n", take_within(Duration::ZERO)), Reply::Granted(_)) && places(&stage) == 0
     })
 });
+
+#[test]
+fn far_from_the_store_a_request_without_a_wait_is_told_to_ask_again_until_the_dead_waiters_are_gone() {
+    for kind in StoreKind::ALL {
+        let (mut stage, _) = lined_up(kind, 8);
+        (1..=8).for_each(|process| stage.kill(process));
+        stage.ask(0, "n", RequestKind::Release);
+        stage[0].distance = SECOND / 6;
+        let first = stage.ask(0, "n", take_within(Duration::ZERO));
+        assert!(matches!(&first, Reply::Unknown(why) if why.ends_in().is_some()), "{kind:?}: {first:?}");
+        stage.play(SECOND / 10);
+        let second = stage.ask(0, "n", take_within(Duration::ZERO));
+        assert!(matches!(second, Reply::Granted(_)), "{kind:?}: {second:?}");
+    }
+}
 
 #[test]
 fn a_frozen_waiter_loses_its_place_to_the_next_one_and_joins_again() {
@@ -279,9 +294,9 @@ fn waiters_keep_one_place_each_through_audits_and_changes_of_the_server() {
         stage.play(LEASE);
         assert_eq!(*stage.store.claims(), before);
         if kind == StoreKind::Etcd {
-            stage.store.elect(stage.boot())
+            stage.store.elect(stage.boot());
         } else {
-            stage.store.restart()
+            stage.store.restart();
         }
         stage.play(LEASE * 2);
         let is_new = |claim| before.values().all(|old| old != claim);

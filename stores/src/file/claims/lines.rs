@@ -20,12 +20,15 @@ pub(super) fn folder_for(
     locks: &RecordFolders<'_>,
     operation: &WithPeers,
 ) -> Result<Option<RecordFolders<'static>>, Fault> {
-    let folder = match operation {
-        Operation::Claim(..) if is_only_about_lines(operation) => Some(open_or_create(locks, LINES)?),
-        Operation::Claim(_, by) if by.yields_to_line() => locks.open(LINES)?,
-        Operation::ListOwn(_) | Operation::ListClaims(_) => locks.open(LINES)?,
-        _ if is_only_about_lines(operation) => locks.open(LINES)?,
-        _ => None,
+    let folder = if is_only_about_lines(operation) && matches!(operation, Operation::Claim(..)) {
+        Some(open_or_create(locks, LINES)?)
+    } else if is_only_about_lines(operation)
+        || matches!(operation, Operation::ListOwn(_) | Operation::ListClaims(_))
+        || matches!(operation, Operation::Claim(_, by) if by.yields_to_line())
+    {
+        locks.open(LINES)?
+    } else {
+        None
     };
     Ok(folder.map(RecordFolders))
 }
