@@ -160,8 +160,10 @@ fn a_line_keeps_the_lock_busy() {
 
 #[test]
 fn a_name_that_nobody_waits_long_for_has_no_line() {
-    for kind in StoreKind::ALL {
+    // The reports of a folder name no session, so turns need the line there if one process wins each race.
+    for kind in [StoreKind::Etcd, StoreKind::Lease, StoreKind::Postgres] {
         let mut contest = Contest::new(kind, &[0, 1], TICK * 10);
+        contest.stage.round_trip = TICK / 10;
         // Each process must have had the lock before the others know of it.
         contest.play(SECOND * 5);
         contest.stage.calls.clear();

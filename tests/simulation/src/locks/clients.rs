@@ -133,7 +133,7 @@ impl World<'_> {
                 self.clients[client].wait = Some(Wait { since: self.now, missed: 0 });
                 0
             }
-            Phase::Shards(_) | Phase::Rest(_) | Phase::Returned | Phase::Stops | Phase::Over => return Ok(()),
+            Phase::Shards(_) | Phase::Rest(_) | Phase::Returned(_) | Phase::Stops | Phase::Over => return Ok(()),
         };
         let (at, number) = (self.clients[client].machine, self.number());
         let owner = Owner::parse(&format!("p{at}-{}-{number}", self.machines[at].life)).expect("it is short");

@@ -140,7 +140,7 @@ impl World<'_> {
                 self.store.server().records.restart();
             }
             Fault::Failover => self.fail_over(random),
-            Fault::ClaimReturns => drop(self.undo_release()),
+            Fault::ClaimReturns => _ = self.undo_release(),
             Fault::Wipe => self.wipe(random),
             Fault::DeleteClaim | Fault::DeleteSession => self.delete(fault == Fault::DeleteSession, random),
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bellwether_core::ids::Revision;
 use bellwether_core::locks::SessionId;
 
 use super::clients::{Client, VALID_FOR_LONGEST, WAIT_LONGEST};
@@ -25,8 +26,8 @@ pub(super) enum Phase {
     Rest(After),
     /// All clients want the first name again and again, and each turn takes this long.
     Contest(Duration),
-    /// The last claim that was released has come back.
-    Returned,
+    /// The last claim that was released has come back. It has this token.
+    Returned(Revision),
     /// All processes are told to stop.
     Stops,
     Over,
@@ -59,10 +60,10 @@ impl World<'_> {
                 waiting.is_none().then_some(if is_last { Phase::Rest(After::Turns) } else { Phase::Turns(name + 1) })
             }
             Phase::Contest(turn) => (lasted > self.contest_lasts(turn)).then_some(Phase::Rest(After::Contest)),
-            Phase::Returned => {
-                let claims = self.store.records().claims();
-                Promise::ReturnedClaimEnds.unless(claims.is_empty() || lasted < lease, || format!("{claims:?}"))?;
-                claims.is_empty().then_some(Phase::Stops)
+            Phase::Returned(token) => {
+                let claim = self.store.records().claims().values().find(|claim| claim.content.token == token);
+                Promise::ReturnedClaimEnds.unless(claim.is_none() || lasted < lease, || format!("{claim:?}"))?;
+                claim.is_none().then_some(Phase::Stops)
             }
             Phase::Rest(after) => {
                 let is_live = |id: &SessionId| self.machines.iter().any(|it| it.sessions.last() == Some(id));
@@ -85,8 +86,7 @@ impl World<'_> {
     fn after_rest(&mut self, after: After) -> Phase {
         match after {
             After::Turns => Phase::Contest(self.random.millis(&[40, 300, 2000])),
-            After::Contest | After::Shards if self.undo_release() => Phase::Returned,
-            After::Contest | After::Shards => Phase::Stops,
+            After::Contest | After::Shards => self.undo_release().map_or(Phase::Stops, Phase::Returned),
         }
     }
 
@@ -111,7 +111,7 @@ impl World<'_> {
                 self.begin_contest();
                 Ok(())
             }
-            Phase::Faults | Phase::Turns(_) | Phase::Shards(_) | Phase::Rest(_) | Phase::Returned => Ok(()),
+            Phase::Faults | Phase::Turns(_) | Phase::Shards(_) | Phase::Rest(_) | Phase::Returned(_) => Ok(()),
         }
     }
 }

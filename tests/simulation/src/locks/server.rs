@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bellwether_core::ids::Revision;
 use bellwether_core::locks::FailoverOperation::{Rewrite, WriteServer};
 use bellwether_core::locks::{Answer, Call, Claim, Failure, Operation, Slot, WatchReport};
 use bellwether_core::model::{ClaimStore, StoreKind};
@@ -110,17 +111,16 @@ impl World<'_> {
         }
     }
 
-    /// The store forgets its last release, and stays the same server. Returns whether the claim is back.
-    pub fn undo_release(&mut self) -> bool {
-        let Store::Server(server) = &mut self.store else { return false };
-        let Some((slot, claim)) = server.released.take() else { return false };
-        if !server.records.sessions().contains_key(&claim.content.by.session) && self.phase != Phase::Faults {
-            return false;
-        }
-        let is_back = server.records.bring_back(&slot, &claim);
+    /// The store forgets its last release, and stays the same server. Returns the token, if the claim is back.
+    pub fn undo_release(&mut self) -> Option<Revision> {
+        let Store::Server(server) = &mut self.store else { return None };
+        let (slot, claim) = server.released.take()?;
+        // A claim without a session blocks nobody, and stays until the next sweep.
+        let is_judged = server.records.sessions().contains_key(&claim.content.by.session);
+        let is_back = (is_judged || self.phase == Phase::Faults) && server.records.bring_back(&slot, &claim);
         self.claims_returned_at = self.now;
         self.note(format_args!("store: {slot:?} is back: {is_back}"));
-        is_back
+        is_back.then_some(claim.content.token)
     }
 
     pub fn interrupt_server(&mut self, random: &mut SeededRandom) {

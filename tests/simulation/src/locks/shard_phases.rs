@@ -200,7 +200,7 @@ impl World<'_> {
             | Phase::Shards(_)
             | Phase::Rest(_)
             | Phase::Contest(_)
-            | Phase::Returned
+            | Phase::Returned(_)
             | Phase::Stops
             | Phase::Over => true,
         };

@@ -99,7 +99,7 @@ impl World<'_> {
         match self.phase {
             Phase::Shards(ShardPhase::Leaves(_) | ShardPhase::Hangs) => worker != self.leaver(),
             Phase::Faults | Phase::Shards(_) => true,
-            Phase::Turns(_) | Phase::Rest(_) | Phase::Contest(_) | Phase::Returned | Phase::Stops | Phase::Over => {
+            Phase::Turns(_) | Phase::Rest(_) | Phase::Contest(_) | Phase::Returned(_) | Phase::Stops | Phase::Over => {
                 false
             }
         }
