@@ -153,6 +153,10 @@ mod soak {
             post(&mut client, &format!("/locks/{name:0200}?owner={name:0128}&valid_for=1h&wait=1m&{process}"))?;
         }
         check("10,000 locks")?;
+        // Waiters count towards the 10,000.
+        for name in 9000..10_000 {
+            ensure!(client.request("DELETE", &format!("/locks/{name:0200}?owner={name:0128}"), &[])?.status == 204);
+        }
         let _waiting = waiters(&sidecar, 1000, |name| format!("{name:0200}"))?;
         check("1,024 requests that wait")?;
         let _idle = connections(sidecar.http(), 1024, "/status")?;
