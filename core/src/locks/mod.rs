@@ -23,6 +23,8 @@
 //!
 //! In all stores, a process whose session was deleted waits before it claims again: all records may be gone (`deletion.rs`).
 //!
+//! A process that has waited long joins a *line*, which only decides whose turn it is (`name/line.rs`).
+//!
 //! Shards are such locks, which the members of a group take and release for their owners (`shards/`).
 
 mod calls;
@@ -51,7 +53,7 @@ pub use calls::{
     Purpose, Raise, ServerRecord, SessionRecord, Subject, WatchReport,
 };
 pub use capabilities::{Capabilities, Limits, Sessions};
-pub use command::{CommandReply, CommandResult, Delay, LockCommand};
+pub use command::{CommandNotice, CommandReply, CommandResult, LockCommand};
 pub use ids::{
     GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, Process, SHARDS_MAX, SLOTS_MAX, SessionId, Slot,
     Space, Ticket,

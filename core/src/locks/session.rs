@@ -221,8 +221,13 @@ impl Session {
 
     fn next_for_right(&self, now: ClockReading, settings: &LockSettings, need: Need) -> Option<(Instant, Operation)> {
         let lease = settings.timings.lease_ttl();
-        let record =
-            || SessionRecord { identity: settings.identity.clone(), lease, renewed: now.wall, has_gone: false };
+        let record = || SessionRecord {
+            identity: settings.identity.clone(),
+            lease,
+            renewed: now.wall,
+            age: None,
+            has_gone: false,
+        };
         let of_server = self.server.next_call(now.boot, lease);
         let (at, operation) = match &self.open {
             Some(OpenSession { id, step: Step::Read, .. }) if !self.server.is_outdated() => {
@@ -389,13 +394,16 @@ impl OpenSession {
         let sent = if Protection::LatestSend.is_off() { now } else { sent };
         let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { timings.safety_margin() };
         let until = Until::from_renewal(sent, lease, margin);
+        // No answer outlasts the right. An owner needs a part of each answer to stop its work, and cannot tell a late
+        // renewal from an outage.
+        let half = timings.lease_ttl().saturating_sub(timings.safety_margin()) / 2;
         Self {
             id,
             version,
             granted_in,
             until,
             renewed: sent.boot,
-            step: Step::Renew(sent.boot.after(timings.keepalive_interval())),
+            step: Step::Renew(sent.boot.after(timings.keepalive_interval().min(half))),
         }
     }
 

@@ -1,10 +1,12 @@
 //! Locks by name and shards. All scenarios run on one [`stage`], against the model of each store.
 
+mod commands;
 mod dead_members;
 mod deletions;
 mod failovers;
 mod few_reads;
 mod leftovers;
+mod line;
 mod members;
 mod new_raft_term;
 mod old_members;
