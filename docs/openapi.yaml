@@ -1012,8 +1012,9 @@ paths:
         **What a 200 promises.** No other owner gets this slot until `waited_ms` + `valid_for_ms` after you *sent* the request. Act within
         this time, or keep the lock. For side effects that may come later, send the term to the resource, and let it refuse a lower one.
 
-        A client that closes its connection while it waits gets no lock. Waiters are not served in order. The request must come from
-        loopback or the unix socket, as for `/resign`. A parameter that is unknown or repeated is refused.
+        A client that closes its connection while it waits gets no lock. After 2 s a waiter joins a line, and keeps its place if its owner
+        asks again within half a second. The request must come from loopback or the unix socket, as for `/resign`. A parameter
+        that is unknown or repeated is refused.
       parameters:
         - &lock_name
           name: name

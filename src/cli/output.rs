@@ -7,7 +7,9 @@ use super::exit::Exit;
 
 /// Writes to stdout. A closed pipe (`bellwether status | head -1`) is not an error of this program.
 pub fn print(text: &str) {
-    let _reader_gone = io::stdout().lock().write_all(text.as_bytes());
+    let mut stdout = io::stdout().lock();
+    // A drawing of `status --watch` has no end of a line, and would stay in the buffer.
+    let _reader_gone = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
 }
 
 /// Writes to stderr, which may be closed.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nix::unistd::Pid;
-use signal_hook::consts::{SIGINT, SIGQUIT, SIGTERM};
+use signal_hook::consts::SIGTERM;
 
 use super::processes::{ProcessStat, family_of};
 use super::protocol::ProcessExit;
@@ -78,8 +78,8 @@ impl LeftoverPlan {
         let request = self.request.get_or_insert_default();
         (request.number, request.reached) = (number, [leader].into());
         request.awaited.retain(|pid| family.iter().any(|process| process.pid == *pid));
-        // A shell starts its background jobs with SIGINT and SIGQUIT ignored. One that ignores this signal too runs on.
-        let may_end = |process: &&ProcessStat| ![number, SIGINT, SIGQUIT].into_iter().all(|it| process.ignores(it));
+        // A background job that ignores this signal runs on, perhaps for ever.
+        let may_end = |process: &&ProcessStat| !(process.is_background_job() && process.ignores(number));
         request.awaited.extend(of_command.iter().filter(may_end).map(|process| process.pid));
         self.note_signal(number, leader, family);
         true
@@ -167,6 +167,8 @@ impl LeftoverPlan {
 
 #[cfg(test)]
 mod tests {
+    use signal_hook::consts::SIGINT;
+
     use super::LeftoverAction::{Signal, Stop, TellWait};
     use super::*;
 
@@ -179,7 +181,7 @@ mod tests {
 
     fn process(pid: i32, parent: i32, group: i32) -> ProcessStat {
         let [pid, parent, group] = [pid, parent, group].map(Pid::from_raw);
-        ProcessStat { pid, parent, group, zombie: false, name: String::new(), ignored: 0 }
+        ProcessStat { pid, parent, group, zombie: false, name: String::new(), ignored: 0, caught: 0 }
     }
 
     /// The shell has got this signal while it had these descendants, and has ended like this.
@@ -224,6 +226,14 @@ mod tests {
         assert!(is_only_tolerated(after(SIGINT, std::slice::from_ref(&job), ProcessExit::Signal(SIGINT)), &left));
         assert!(!is_only_tolerated(after(SIGTERM, &[job], ProcessExit::Signal(SIGTERM)), &left));
         assert!(is_only_tolerated(after(SIGINT, &[process(3, 2, 2)], ProcessExit::Code(0)), &left));
+    }
+
+    #[test]
+    fn a_background_job_in_go_or_java_is_not_awaited_after_ctrl_c() {
+        let (program, left) = (ProcessStat { ignored: 0b010, ..process(3, 2, 2) }, [process(3, 1, 2)]);
+        let job = ProcessStat { caught: 0b100, ..program.clone() };
+        assert!(is_only_tolerated(after(SIGINT, &[job], ProcessExit::Signal(SIGINT)), &left));
+        assert!(!is_only_tolerated(after(SIGINT, &[program], ProcessExit::Signal(SIGINT)), &left));
     }
 
     #[test]

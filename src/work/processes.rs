@@ -40,6 +40,8 @@ pub(super) struct ProcessStat {
     pub(super) name: String,
     /// Bit n - 1 is set if it ignores signal n.
     pub(super) ignored: u64,
+    /// The same for the signals for which it has a handler.
+    pub(super) caught: u64,
 }
 
 /// How many words of `/proc/<pid>/stat` are between the group and the number of threads.
@@ -65,12 +67,19 @@ impl ProcessStat {
         // This is the state of the first thread. The process lives as long as any of its threads.
         let threads: u32 = words.nth(FROM_GROUP_TO_THREADS)?.parse().ok()?;
         let ignored = words.nth(FROM_THREADS_TO_IGNORED).and_then(|word| word.parse().ok()).unwrap_or(0);
-        Some(Self { pid, parent, group, zombie: ended && threads <= 1, name: name.to_owned(), ignored })
+        let caught = words.next().and_then(|word| word.parse().ok()).unwrap_or(0);
+        Some(Self { pid, parent, group, zombie: ended && threads <= 1, name: name.to_owned(), ignored, caught })
     }
 
     /// `number` is no real-time signal.
     pub(super) const fn ignores(&self, number: i32) -> bool {
         self.ignored & (1 << (number - 1)) != 0
+    }
+
+    /// A shell starts its background jobs with SIGINT and SIGQUIT ignored. Go and Java keep the first, but handle the
+    /// second.
+    pub(super) const fn is_background_job(&self) -> bool {
+        self.ignores(libc::SIGINT) && (self.ignored | self.caught) & (1 << (libc::SIGQUIT - 1)) != 0
     }
 }
 
@@ -202,7 +211,7 @@ mod tests {
 
     fn process(pid: i32, parent: i32) -> ProcessStat {
         let [pid, parent, group] = [pid, parent, 1].map(Pid::from_raw);
-        ProcessStat { pid, parent, group, zombie: false, name: "name".into(), ignored: 0 }
+        ProcessStat { pid, parent, group, zombie: false, name: "name".into(), ignored: 0, caught: 0 }
     }
 
     /// A line of `/proc/<pid>/stat` with this beginning and this number of threads.

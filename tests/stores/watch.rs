@@ -119,6 +119,13 @@ fn a_terminal_shows_each_change_within_its_size_and_outlasts_the_sidecar() -> Re
     Ok(())
 }
 
+#[test]
+fn a_short_drawing_reaches_the_terminal_before_the_next_one() -> Result<()> {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let terminal = Terminal::run(watch(&["--api", &format!("http://{}", silent.local_addr()?)]))?;
+    terminal.wait_until_it_shows("not yet; Ctrl-C ends").map(drop)
+}
+
 /// One connection reads the election, and one the locks.
 async fn a_pipe_gets_each_change_over_two_connections(lock: Lock) -> Result<()> {
     let store = LockStore::start(lock, EtcdOptions::fast()).await?;
