@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::ids::Revision;
+use bellwether_core::ids::{Identity, Revision};
 use bellwether_core::locks::{Grant, LockEvent, Owner, Reply, Request, RequestKind, Slot, Ticket};
 use bellwether_core::time::Instant;
 
@@ -181,8 +181,8 @@ impl World<'_> {
             let is_kept = matches!(reply, Reply::Granted(grant) if grant.term.token == held.token);
             Promise::HolderKeeps.unless(is_kept, || format!("{ticket:?} gets {reply:?}"))?;
         }
-        if let Reply::Held(_) = reply {
-            self.judge_holder(client)?;
+        if let Reply::Held(holder) = reply {
+            self.judge_holder(client, holder)?;
         }
         match reply {
             Reply::Granted(grant) => return self.accept(client, sent, *grant),
@@ -195,14 +195,14 @@ impl World<'_> {
         Ok(())
     }
 
-    /// The client was told that others hold its lock. That may rest on a read of their session that is a moment old.
-    fn judge_holder(&self, client: usize) -> Verdict {
+    /// The client was told that this replica holds its lock. That may rest on a read of their session that is a moment old.
+    fn judge_holder(&self, client: usize, named: &Identity) -> Verdict {
         let Client { machine, task, .. } = &self.clients[client];
         let (name, _) = &self.plan.names[task.as_ref().expect("it has asked").name];
         let (records, moment) = (self.store.records(), self.plan.longest_lease / 2);
         let Some(by) = records.claims().get(&name.slot(0)).map(|claim| &claim.content.by) else { return Ok(()) };
         let age = records.age_of(by.session, Instant::from_nanos(nanos(self.now)));
-        let is_dead = age.zip(by.lease).is_some_and(|(age, lease)| age > lease + moment);
+        let is_dead = by.identity == *named && age.zip(by.lease).is_some_and(|(age, lease)| age > lease + moment);
         let has_just_read = self.now > self.machines[*machine].thawed_at.max(self.claims_returned_at) + moment * 2;
         Promise::DeadHolderNoticed.unless(!(is_dead && has_just_read), || format!("{by:?} was renewed {age:?} ago"))
     }
