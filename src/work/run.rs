@@ -201,7 +201,8 @@ impl Run {
     /// Stops the run, with this signal first.
     pub(super) fn stop(&mut self, first: i32, kill_at: Instant) {
         self.kill_at = self.kill_at.min(kill_at);
-        self.grace_end = self.grace_end.map(|end| end.min(kill_at));
+        // Renewals go on during the stop. They must not put off the kill, or nobody would notice a frozen guardian.
+        self.grace_end = Some(self.within_grace(kill_at));
         self.send_order(GuardianOrder::Stop { first, kill_at });
     }
 

@@ -39,6 +39,7 @@ fn starters_that_race_through_a_pooler_create_the_schema_and_status_does_not() -
     status.args(["status", "--election", "test", "--timeout", "1m", "--postgres-url", &url]);
     let status = status.env("PGPASSWORD", PASSWORD).output()?;
     assert!(String::from_utf8_lossy(&status.stdout).contains("is missing"), "{status:?}");
+    assert!(String::from_utf8_lossy(&status.stdout).contains("the schema in the URL has no table"), "{status:?}");
     assert_eq!(server.sql(HAS_SCHEMA)?, "f");
 
     let pooler = PgBouncer::start(&server, PoolMode::Transaction)?;
@@ -79,6 +80,30 @@ fn any_row_of_the_election_in_another_table_prevents_a_second_one() -> Result<()
     only_row("test", "")?;
     let (code, said) = try_lock(&url)?;
     assert!(code == Some(0) && said.contains(SECOND_TABLE), "{said}");
+    Ok(())
+}
+
+#[test]
+fn an_election_that_begins_beside_a_table_that_it_cannot_read_says_so_once() -> Result<()> {
+    let (server, url) = server()?;
+    assert_eq!(try_lock(&server.url())?.0, Some(0));
+    leading(sidecar("test-2", &url))?;
+    server.sql("ALTER TABLE public.bellwether OWNER TO postgres")?;
+    let (code, said) = try_lock(&url)?;
+    assert!(code == Some(0) && said.contains("may not read all rows of public.bellwether"), "{code:?}: {said}");
+    assert_eq!(try_lock(&url)?, (Some(0), String::new()));
+    Ok(())
+}
+
+#[test]
+fn a_tenant_is_told_how_to_begin_if_the_first_one_has_created_its_own_schema() -> Result<()> {
+    let (server, _) = server()?;
+    let [first, second] = ["first", "second"].map(|tenant| format!("{}?schema={tenant}", server.url()));
+    assert_eq!(try_lock(&first)?.0, Some(0));
+    server.sql(&format!("CREATE SCHEMA second AUTHORIZATION {USER}"))?;
+    let said = assert_refused(&second, "first.bellwether has rows of this election")?;
+    server.sql(sql_in(&said)?)?;
+    assert_eq!(try_lock(&second)?.0, Some(0));
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 use bellwether::signals::ONE_STOP_WITHIN;
-use nix::sys::signal::Signal::{self, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGUSR1};
+use nix::sys::signal::Signal::{self, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGSTOP, SIGTERM, SIGUSR1};
 use nix::unistd::{Pid, geteuid};
 use support::process::Process;
 use support::{Moment, wait_for, wait_until};
@@ -159,6 +159,20 @@ fn a_second_sigterm_stops_a_command_that_outlives_the_first() -> Result<()> {
         ensure!(!is_there(scene.read("pid").trim().parse()?) && scene.book() == ["term", "term"], "{:?}", scene.book());
         Ok(())
     })
+}
+
+#[test]
+fn a_second_sigterm_stops_a_command_whose_guardian_is_frozen() -> Result<()> {
+    let scene = Scene::new(LOCK)?;
+    let mut process = scene.run(&format!("echo $$ >pid; echo $PPID >guardian; {PROGRAM}"))?;
+    process.signal(SIGTERM)?;
+    scene.wait_for_book(&["term"])?;
+    send(Pid::from_raw(scene.read("guardian").trim().parse()?), SIGSTOP)?;
+    wait_until(Moment::now().after(ONE_STOP_WITHIN));
+    process.signal(SIGTERM)?;
+    scene.expect_end(&mut process, Code(75))?;
+    ensure!(!is_there(scene.read("pid").trim().parse()?));
+    scene.wait_until_said("the guardian of the command does not respond")
 }
 
 #[test]

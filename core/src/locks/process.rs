@@ -151,12 +151,26 @@ impl Locks {
         if let Ok(answer) = &result {
             self.cx.deletion.note_leases(answer);
         }
+        if let (Subject::Session, Err(Failure::Refused(why))) = (&subject, &result) {
+            self.refuse_waiters_in_jeopardy(now, &Reply::Refused(why.clone()));
+        }
         match subject {
             Subject::Session => self.on_session_result(now, result),
             Subject::Upkeep => self.on_upkeep_result(now, result),
             Subject::Peer(id) => self.on_peer_result(now, id, result),
             Subject::Group(group) => self.with_groups(now, |groups, turn| groups.on_result(turn, &group, result)),
             Subject::Name(name) => self.update(now, &name, |name, cx| name.on_result(now, cx, result)),
+        }
+    }
+
+    /// A session in jeopardy sends no call about a name. So only a renewal can show that a refusal has become final.
+    fn refuse_waiters_in_jeopardy(&mut self, now: ClockReading, refusal: &Reply) {
+        if self.cx.session.id().is_some() && self.cx.session.valid(now).is_none() {
+            self.update_all(now, |name, cx| {
+                if name.slot(0).name.space() == Space::Locks {
+                    name.reply_to_all(cx, refusal);
+                }
+            });
         }
     }
 

@@ -44,7 +44,7 @@ pub(super) async fn with_election(
     Ok(found.iter().filter_map(|at| tables.get(at.parse::<usize>().ok()?).cloned()).collect())
 }
 
-/// Fails if the election would begin in a second table. Returns a warning if it is in two already.
+/// Fails if the election would begin in a second table. Returns a warning if it is in two already, or may be.
 pub(super) async fn check_only_table(
     session: &mut Session,
     database: &Database,
@@ -62,7 +62,12 @@ pub(super) async fn check_only_table(
     let readable = rivals.iter().filter(|other| other.is_readable).map(|other| other.name());
     let found = with_election(session, database, &readable.chain(own.clone()).collect::<Vec<_>>()).await?;
     let Some(rival) = rivals.iter().find(|other| found.contains(&other.name())) else {
-        return if is_missing { check_all_were_read(catalog, schema).map(|()| None) } else { Ok(None) };
+        if is_missing {
+            return check_all_were_read(catalog, schema).map(|()| None);
+        }
+        // Whoever has created this table has checked only their own election.
+        let unread = rivals.iter().find(|other| !other.is_readable);
+        return Ok(unread.filter(|_| own.is_some() && found.is_empty()).map(|other| unread_warning(other)));
     };
     let rows =
         format!("{} has rows of this election, and each table has its own leader, runs and holders", rival.name());
@@ -78,8 +83,22 @@ pub(super) async fn check_only_table(
     );
     if is_missing {
         why = format!("{why}. Or move the table: {}", move_advice(&rival.schema, schema, &rival.users));
+    } else if !is_exclusive && !is_named_for_table(&rival.schema) {
+        // The process of the first tenant may have been faster than the migration that creates its schema.
+        why = format!(
+            "{why}. Only if each schema is a tenant's and must have its own leader, run: COMMENT ON SCHEMA {} IS NULL;",
+            rival.schema
+        );
     }
     Err(PostgresError::refused(why))
+}
+
+fn unread_warning(other: &OtherTable) -> String {
+    format!(
+        "this election begins in this table, and the user may not read all rows of {}. Each table has its own leader, runs \
+         and holders. If processes of this election use that one, stop this one, and name that schema with ?schema= in the URL",
+        other.name()
+    )
 }
 
 /// The wait goes on in the next attempt, because one attempt may have less time.

@@ -42,8 +42,12 @@ async fn survey(rows: &Rows, scope: SurveyScope, timeout: Duration) -> Result<Su
     let limit = if database.settings.hosts.len() > 1 { timeout.saturating_add(COMPARISON_TIMEOUT) } else { timeout };
     let rows = match rows.of_elections(scope, ROWS_MAX + 1, limit).await {
         Err(_) if database.known().lacks_table => {
-            let notes = vec!["this database has no table bellwether that the user can see".into()];
-            return Ok(Survey { notes, ..Survey::default() });
+            let note = if database.settings.schema.is_some() {
+                "the schema in the URL has no table bellwether; leave out ?schema= to look in the others"
+            } else {
+                "this database has no table bellwether that the user can see"
+            };
+            return Ok(Survey { notes: vec![note.into()], ..Survey::default() });
         }
         rows => rows?,
     };

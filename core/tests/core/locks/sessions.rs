@@ -131,6 +131,20 @@ fn a_store_that_refuses_the_session_refuses_the_request_and_is_not_asked_again()
 }
 
 #[test]
+fn a_refusal_that_becomes_final_after_the_right_of_the_session_ends_the_wait() {
+    for kind in StoreKind::ALL {
+        let (mut stage, _) = Stage::held(kind, 2);
+        let ticket = stage.send(1, "n", take_within(LEASE * 4));
+        stage.play(SECOND);
+        for failure in [Failure::Unavailable("no login".into()), Failure::Refused("no login".into())] {
+            assert_eq!(stage.reply(ticket), None, "{kind:?}");
+            stage.play_with(LEASE, |_, _, _| Route::Ends(Err(failure.clone())));
+        }
+        assert_eq!(stage.reply(ticket), Some(&Reply::Refused("no login".into())), "{kind:?}");
+    }
+}
+
+#[test]
 fn a_process_that_stops_exits_when_its_answers_have_ended_and_leaves_nothing() {
     for kind in StoreKind::ALL {
         let (mut stage, grant) = Stage::held(kind, 1);
