@@ -3,8 +3,6 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::clock;
-use crate::contract::StoreError;
 use crate::time::Instant;
 
 /// A kubelet needs up to a minute and a half to bring a changed Secret into a pod.
@@ -42,16 +40,6 @@ impl Rotation {
         }
     }
 
-    /// The same for a failure of the credentials or of their files.
-    pub(crate) fn judge(&self, error: StoreError) -> StoreError {
-        match error {
-            StoreError::Refused(why) if self.on_refused(clock::now().boot) => StoreError::Unavailable(why),
-            StoreError::Refused(_) | StoreError::Unavailable(_) | StoreError::OtherLock(_) | StoreError::Bug(_) => {
-                error
-            }
-        }
-    }
-
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -60,6 +48,7 @@ impl Rotation {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock;
 
     #[test]
     fn only_credentials_that_have_worked_get_time_and_each_rotation_gets_it_anew() {

@@ -16,7 +16,7 @@ class ProcessName(unittest.TestCase):
             (["/venv/celery/__main__.py", "secret"], "celery"),
             (["-c", "secret"], "python3"),
             ([], "python3"),
-            (["caf\udce9.py"], "caf?.py"),
+            (["menu\udce9.py"], "menu?.py"),
             (["x" * 9000], "x" * 64),
         ]:
             with patch("sys.argv", argv), patch("sys.executable", "/usr/bin/python3"):

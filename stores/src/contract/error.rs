@@ -2,8 +2,10 @@
 
 use thiserror::Error;
 
+use crate::clock;
 use crate::election::{RecordError, RecordErrorKind};
 use crate::locks::Failure;
+use crate::rotation::Rotation;
 
 /// Why a call to a store failed. Each text names the store, the cause and, if there is one, the fix.
 ///
@@ -23,6 +25,16 @@ pub enum StoreError {
     /// A task of the adapter has panicked. That must end the process.
     #[error("{0}")]
     Bug(String),
+}
+
+impl StoreError {
+    /// For a failure of the credentials or of their files. A refusal is not final while they may be changing.
+    pub(crate) fn during(self, rotation: &Rotation) -> Self {
+        match self {
+            Self::Refused(why) if rotation.on_refused(clock::now().boot) => Self::Unavailable(why),
+            Self::Refused(_) | Self::Unavailable(_) | Self::OtherLock(_) | Self::Bug(_) => self,
+        }
+    }
 }
 
 impl From<StoreError> for Failure {

@@ -140,7 +140,7 @@ impl EtcdClaims {
                 format!("etcd: the files of the credentials were not read within {}", HumanDuration(timeout)).into(),
             )
         })?;
-        let known = known.map_err(|error| self.rotation.judge(error))?;
+        let known = known.map_err(|error| error.during(&self.rotation))?;
         // Whole milliseconds, so that a message usually shows the whole limit.
         let timeout = timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
         let granted_in = OnceLock::new();
@@ -164,7 +164,7 @@ impl EtcdClaims {
                 // Names follow the session, but not the reverse: a flood of them must not move it.
                 self.for_names.leave(&known);
                 let failure = store_error(&known.with_url(&error), &self.keys.prefix);
-                Err(if error.kind == CallErrorKind::Unauthenticated { self.rotation.judge(failure) } else { failure }
+                Err(if error.kind == CallErrorKind::Unauthenticated { failure.during(&self.rotation) } else { failure }
                     .into())
             }
         }

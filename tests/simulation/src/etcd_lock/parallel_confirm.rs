@@ -25,7 +25,7 @@ impl EtcdWorld {
         let number = self.store.tickets;
         let identity = self.nodes[node].identity.clone();
         let queued = (self.store.setup.cluster.layout == Layout::Queue).then_some(lease);
-        let cargo = RequestContent::ClientRequest(ClientRequest::Call { identity, queued, call: Call::Confirm });
+        let cargo = RequestContent::ClientRequest(ClientRequest::Call { identity, queued, call: Call::Confirm }.into());
         let ticket = self.register_request(node, member, PendingRequest::ParallelConfirm(number), cargo);
         let delay = self.store.network.delay(self.now, node, member, Direction::To);
         self.after(delay, EtcdWorldEvent::Reaches(ticket));

@@ -26,7 +26,7 @@ pub(crate) enum PendingRequest {
 /// The content of a request.
 #[derive(Clone, Debug)]
 pub(super) enum RequestContent {
-    ClientRequest(ClientRequest),
+    ClientRequest(Box<ClientRequest>),
     Watch(WatchTarget, Revision),
 }
 
@@ -111,12 +111,12 @@ impl EtcdWorld {
                 node,
                 member,
                 PendingRequest::Nobody,
-                RequestContent::ClientRequest(asked.clone()),
+                RequestContent::ClientRequest(asked.clone().into()),
             );
             self.after(later, EtcdWorldEvent::Reaches(again));
         }
         let ticket =
-            self.register_request(node, member, PendingRequest::Call(id), RequestContent::ClientRequest(asked));
+            self.register_request(node, member, PendingRequest::Call(id), RequestContent::ClientRequest(asked.into()));
         let delay = self.store.network.delay(self.now, node, member, Direction::To);
         self.after(delay, EtcdWorldEvent::Reaches(ticket));
     }
@@ -132,7 +132,7 @@ impl EtcdWorld {
         let open = self.store.adapters[node].streams.entry(stream).or_insert(open);
         open.last_to = at.max(open.last_to + 1);
         let at = open.last_to;
-        let cargo = RequestContent::ClientRequest(ClientRequest::KeepAlive { lease });
+        let cargo = RequestContent::ClientRequest(ClientRequest::KeepAlive { lease }.into());
         let ticket = self.register_request(node, member, PendingRequest::Stream(stream), cargo);
         self.at(at, EtcdWorldEvent::Reaches(ticket));
     }
@@ -198,7 +198,7 @@ impl EtcdWorld {
         }
         let flight = self.store.requests_in_flight.get_mut(&ticket).expect("the request was found above");
         match flight.cargo.take().expect("a request arrives once") {
-            RequestContent::ClientRequest(asked) => self.store.cluster.ask(self.now, member, ticket, asked),
+            RequestContent::ClientRequest(asked) => self.store.cluster.ask(self.now, member, ticket, *asked),
             RequestContent::Watch(target, from) => self.store.cluster.watch(self.now, member, ticket, target, from),
         }
     }
