@@ -66,7 +66,8 @@ pub(super) fn store_error(CallError { kind, message }: &CallError, prefix: &str)
         CallErrorKind::PermissionDenied => StoreError::Refused(format!(
             "etcd refuses: {message}; the user of --etcd-user needs to read and write keys that begin with {prefix}"
         )),
-        CallErrorKind::NoSpace => StoreError::Refused(format!(
+        // No setting of the caller is wrong, and it can go on as soon as there is room.
+        CallErrorKind::NoSpace => StoreError::Unavailable(format!(
             "etcd is full, so it takes no new locks or runs, and keeps no locks when its leader changes: {message}; compact \
              and defragment it, then run etcdctl alarm disarm. Each use of a lock adds two revisions, so set etcd's \
              --auto-compaction-retention"
@@ -267,9 +268,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_full_etcd_has_its_fix_and_is_not_final() {
+        let full = Status::new(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
+        let error = store_error(&from_status(&full), "/web/");
+        assert!(matches!(&error, StoreError::Unavailable(said) if said.contains("etcdctl alarm disarm")), "{error:?}");
+    }
+
+    #[test]
     fn what_only_a_person_can_correct_is_final_and_has_its_fix() {
         for (code, message, fix) in [
-            (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded", Some("etcdctl alarm disarm")),
             (Code::PermissionDenied, "etcdserver: permission denied", Some("keys that begin with /web/")),
             (Code::InvalidArgument, "etcdserver: user name is empty", Some("--etcd-user")),
             (Code::InvalidArgument, "etcdserver: authentication failed, invalid user ID or password", Some("password")),

@@ -30,6 +30,8 @@ pub(super) const WATCH_SECONDS: u32 = 290;
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 /// An API server that starts answers 403 for a moment, until it has read the roles.
 const START_MAX: Duration = Duration::from_secs(5);
+/// On a slow machine, or with many roles, that takes far longer. A missing right is then likelier, but nobody gives up yet.
+const SLOW_START_MAX: Duration = Duration::from_secs(120);
 
 /// One user's access to the Leases of the election's namespace. It has connections of its own, and makes none before the
 /// first request. Only [`within`](Self::within) limits the time of a request.
@@ -47,8 +49,28 @@ pub(super) struct Leases {
 struct ServerState {
     /// It wants no request before this instant.
     throttled_until: AtomicU64,
-    /// Before this instant a 403 is not final. An outage makes it infinite, and the next 403 sets it.
+    /// Before this instant a 403 is no missing right. An outage makes it infinite, and the next 403 sets it.
     starting_until: AtomicU64,
+    /// Before this instant a 403 is not final. It is set in the same way.
+    patient_until: AtomicU64,
+}
+
+impl ServerState {
+    /// Learns from a failure, and says what it means.
+    fn judge(&self, now: Instant, fault: ApiFault, user: LeaseUser, namespace: &str) -> LeaseError {
+        let is_within = |until: &AtomicU64, time| {
+            if fault.code.is_ambiguous() {
+                until.store(u64::MAX, Ordering::Relaxed);
+            } else if matches!(fault.code, ApiCode::Forbidden | ApiCode::NotFound) {
+                until.fetch_min(now.after(time).nanos(), Ordering::Relaxed);
+            }
+            now.nanos() < until.load(Ordering::Relaxed)
+        };
+        let may_be_starting = is_within(&self.starting_until, START_MAX);
+        let may_pass = is_within(&self.patient_until, SLOW_START_MAX) && fault.code == ApiCode::Forbidden;
+        let error = LeaseError::new(fault, user, namespace, may_be_starting);
+        if may_pass { error.not_final() } else { error }
+    }
 }
 
 /// What a deletion has done.
@@ -230,21 +252,15 @@ impl Leases {
 
     /// Learns from a failure, and says what it means.
     pub(super) fn fail(&self, fault: ApiFault) -> LeaseError {
-        let (ServerState { throttled_until, starting_until }, now) = (&*self.server, clock::now().boot);
+        let (ServerState { throttled_until, .. }, now) = (&*self.server, clock::now().boot);
         if let Some(pause) = fault.retry_after.filter(|_| fault.code == ApiCode::Throttled) {
             throttled_until.fetch_max(now.after(pause.min(RETRY_AFTER_MAX)).nanos(), Ordering::Relaxed);
-        }
-        if fault.code.is_ambiguous() {
-            starting_until.store(u64::MAX, Ordering::Relaxed);
-        } else if matches!(fault.code, ApiCode::Forbidden | ApiCode::NotFound) {
-            starting_until.fetch_min(now.after(START_MAX).nanos(), Ordering::Relaxed);
         }
         // The request's time may be over, so it does not wait. One that holds the lock is reading the clients' files.
         if let Ok(mut clients) = self.clients.try_lock() {
             clients.drop_failed_clients(&fault);
         }
-        let may_be_starting = now.nanos() < starting_until.load(Ordering::Relaxed);
-        LeaseError::new(fault, self.user, &self.config.election.namespace, may_be_starting)
+        self.server.judge(now, fault, self.user, &self.config.election.namespace)
     }
 
     fn fail_with(&self, error: &kube::Error) -> LeaseError {
@@ -274,5 +290,27 @@ impl Leases {
         } else {
             Api::namespaced_with(client, &self.config.election.namespace, &lease_resource())
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::contract::StoreError;
+
+    #[test]
+    fn a_403_after_an_outage_is_not_final_while_a_slow_server_may_read_its_roles() {
+        let (server, start) = (ServerState::default(), Instant::from_nanos(0));
+        let fail = |seconds, code| {
+            let (now, fault) = (start.after(Duration::from_secs(seconds)), ApiFault::new(OPERATION, code, "no"));
+            StoreError::from(server.judge(now, fault, LeaseUser::Locks, "shop"))
+        };
+        assert!(matches!(fail(0, ApiCode::Forbidden), StoreError::Refused(_)));
+        assert!(matches!(fail(1, ApiCode::Unavailable), StoreError::Unavailable(_)));
+        for (seconds, words) in [(20, "may be starting"), (50, "rbac.locks")] {
+            let error = fail(seconds, ApiCode::Forbidden);
+            assert!(matches!(&error, StoreError::Unavailable(why) if why.contains(words)), "{error:?}");
+        }
+        assert!(matches!(fail(140, ApiCode::Forbidden), StoreError::Refused(_)));
     }
 }

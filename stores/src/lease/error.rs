@@ -98,6 +98,11 @@ impl LeaseError {
         }
         Self { fault, remedy }
     }
+
+    /// The same failure with the same fix, but nobody gives up.
+    pub(super) fn not_final(self) -> Self {
+        if self.remedy == Remedy::Person { Self { remedy: Remedy::TimeOrPerson, ..self } } else { self }
+    }
 }
 
 impl From<LeaseError> for StoreError {

@@ -62,7 +62,7 @@ impl Client {
             if is_long { (KEEPS_OF_LONG_USE_MAX, &VALIDITIES[1..]) } else { (KEEPS_MAX, &VALIDITIES[..]) };
         let (wait, valid_for) = (self.random.one_of(&WAITS), self.random.one_of(validities));
         let take = format!("{path}&of={slots}&wait={wait}&valid_for={valid_for}");
-        // An etcd that is full refuses with 403.
+        // A released sidecar answers 403 if etcd is full.
         let Some(taken) = self.ask("takes", "POST", &take, &[200, 403, 409, 503]).filter(|it| it.status == 200) else {
             return;
         };

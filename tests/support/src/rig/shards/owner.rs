@@ -236,7 +236,7 @@ impl Shared {
             return true;
         }
         let mut ledger = self.ledger.lock();
-        // An etcd that is full refuses with 403.
+        // A released sidecar answers 403 if etcd is full.
         ledger.record("shards: requests", path, answer, &[200, 403, 503]);
         let Some(answer) = answer.filter(|it| it.status == 200) else { return false };
         let body = answer.json();
