@@ -27,6 +27,8 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 const ASK_INTERVAL: Duration = Duration::from_millis(250);
 /// A sidecar that starts with the command may need so long. After that, a person is told why nothing happens.
 const WARN_AFTER: Duration = Duration::from_secs(5);
+/// The first trouble may pass and leave another. Causes that alternate must not fill the log.
+const WARN_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 /// A reply, from a sidecar or from the own session.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +57,7 @@ impl From<Reply> for CommandReply {
     }
 }
 
-/// What a person is told. Each comes only once.
+/// What a person is told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandNotice {
     /// The command has not started yet, because something is wrong.
@@ -92,6 +94,8 @@ pub struct LockCommand {
     max_run: Option<Duration>,
     phase: Phase,
     request: RequestState,
+    /// The last trouble that was told, and when.
+    warned: Option<(Instant, String)>,
     actions: VecDeque<ActionOf<Self>>,
 }
 
@@ -133,7 +137,6 @@ struct Taking {
     unknown_since: Option<Instant>,
     /// Since when each reply has been a grant that is too short.
     short_since: Option<Instant>,
-    has_warned: bool,
     has_told_wait: bool,
 }
 
@@ -146,10 +149,10 @@ impl LockCommand {
             settled_by: None,
             unknown_since: None,
             short_since: None,
-            has_warned: false,
             has_told_wait: false,
         });
-        let mut command = Self { of, max_run, phase, request: RequestState::Due(now.boot), actions: VecDeque::new() };
+        let mut command =
+            Self { of, max_run, phase, request: RequestState::Due(now.boot), warned: None, actions: VecDeque::new() };
         command.handle_timeout(now);
         command
     }
@@ -195,7 +198,8 @@ impl LockCommand {
         let unknown_for = now.boot.since(*taking.unknown_since.get_or_insert(sent.boot));
         if ends_in.is_some() {
             self.tell_wait(&mut taking, why);
-        } else if unknown_for >= WARN_AFTER && !std::mem::replace(&mut taking.has_warned, true) {
+        } else if unknown_for >= WARN_AFTER && self.is_news(now.boot, &why) {
+            self.warned = Some((now.boot, why.clone()));
             self.actions.push_back(CommandAction::Tell(CommandNotice::Trouble(why)));
         }
         self.ask_again(sent, taking);
@@ -207,6 +211,10 @@ impl LockCommand {
             Phase::Running(Running { token, times, trouble: None, has_lapsed: false, max_run, is_lost: false });
         self.request = RequestState::Due(now.boot.after(times.stop_time / KEEPS_PER_STOP_TIME));
         self.actions.push_back(CommandAction::Start(grant, times));
+    }
+
+    fn is_news(&self, now: Instant, trouble: &str) -> bool {
+        self.warned.as_ref().is_none_or(|(at, last)| last != trouble && now.since(*at) >= WARN_AGAIN_AFTER)
     }
 
     fn tell_wait(&mut self, taking: &mut Taking, why: String) {
@@ -384,6 +392,17 @@ mod tests {
         command.handle_end(at(1001), CommandEnd::Exited(0));
         let lost = CommandResult::Lost("its lock was lost".into());
         assert_eq!(answer(&mut command, 1002, CommandReply::Over), Some(CommandAction::Exit(lost)));
+    }
+
+    #[test]
+    fn a_waiter_names_a_new_trouble_but_at_most_once_a_minute() {
+        let mut command = LockCommand::new(at(0), 1, None, None);
+        let troubles = [(0, "down"), (5, "down"), (10, "full"), (65, "full"), (200, "full")];
+        let is_told = troubles.map(|(seconds, why)| {
+            let told = CommandAction::Tell(CommandNotice::Trouble(why.into()));
+            answer(&mut command, seconds * 1000, CommandReply::Unknown(why.into(), None)) == Some(told)
+        });
+        assert_eq!(is_told, [false, true, false, true, false]);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::calls::{Call, Operation, Subject};
 use super::deletion::DeletionWait;
 use super::ids::{SessionId, Slot, Ticket};
-use super::messages::{Counts, LockEffect, LockNotice, LockSettings, Reply, UnknownReason};
+use super::messages::{Counts, LockEffect, LockNotice, LockSettings, REPLY_TIMEOUT, Reply, UnknownReason};
 use super::peers::Peers;
 use super::schedule::Schedule;
 use super::session::Session;
@@ -37,6 +37,8 @@ pub(super) struct Context {
     pub(super) highest_token: Revision,
     /// The text of the last failure, until the session gets an answer.
     pub(super) failure: Option<Arc<str>>,
+    /// The last failure of a call about a name, and when it came. A full store refuses claims and still renews sessions.
+    failure_of_name: Option<(Instant, Arc<str>)>,
     /// The memberships and shards whose groups must look at them, each with the reason if its claim was refused.
     pub(super) group_changes: VecDeque<(Slot, Option<Arc<str>>)>,
     pub(super) effects: VecDeque<LockEffect>,
@@ -65,6 +67,7 @@ impl Context {
             moving: 0,
             highest_token: Revision(0),
             failure: None,
+            failure_of_name: None,
             group_changes: VecDeque::new(),
             effects: VecDeque::new(),
             settings,
@@ -152,8 +155,23 @@ impl Context {
         (!for_server.is_zero()).then_some(UnknownReason::NewServer(for_server))
     }
 
+    pub(super) fn on_failure(&mut self, now: Instant, subject: &Subject, why: &Arc<str>) {
+        self.failure = Some(Arc::clone(why));
+        if matches!(subject, Subject::Name(_)) {
+            self.failure_of_name = Some((now, Arc::clone(why)));
+        }
+        self.tell(LockNotice::Failed(Arc::clone(why)));
+    }
+
+    /// The store works, but a request that a failure has held up must still learn the cause.
+    pub(super) fn on_session_answered(&mut self, now: Instant) {
+        self.failure = None;
+        self.failure_of_name.take_if(|(at, _)| now.since(*at) >= REPLY_TIMEOUT);
+    }
+
     /// Why a request has had no result in time.
     pub(super) fn why_no_answer(&self) -> UnknownReason {
-        UnknownReason::Store(self.failure.clone().unwrap_or_else(|| "the store has not answered in time".into()))
+        let failure = self.failure.as_ref().or(self.failure_of_name.as_ref().map(|(_, why)| why));
+        UnknownReason::Store(failure.cloned().unwrap_or_else(|| "the store has not answered in time".into()))
     }
 }

@@ -140,12 +140,9 @@ impl Locks {
 
     fn on_result(&mut self, now: ClockReading, subject: Subject, result: Result<Answer, Failure>) {
         match &result {
-            Err(Failure::Unavailable(why) | Failure::Refused(why)) => {
-                self.cx.failure = Some(why.clone());
-                self.cx.tell(LockNotice::Failed(why.clone()));
-            }
+            Err(Failure::Unavailable(why) | Failure::Refused(why)) => self.cx.on_failure(now.boot, &subject, why),
             Err(Failure::OtherServer) => self.cx.session.server.read_again(),
-            Ok(_) if subject == Subject::Session => self.cx.failure = None,
+            Ok(_) if subject == Subject::Session => self.cx.on_session_answered(now.boot),
             Ok(_) => {}
         }
         if let Ok(answer) = &result {

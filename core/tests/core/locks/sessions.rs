@@ -145,6 +145,20 @@ fn a_refusal_that_becomes_final_after_the_right_of_the_session_ends_the_wait() {
 }
 
 #[test]
+fn a_renewal_does_not_hide_why_the_claims_fail() {
+    // Some of these requests end between a renewal and the next claim.
+    for wait in (0..20).map(|step| SECOND / 20 * step) {
+        let (mut stage, _) = Stage::held(StoreKind::Etcd, 1);
+        let ticket = stage.send(0, "other", take_within(wait));
+        stage.play_with(SECOND * 5, |_, _, call| match call.operation {
+            Operation::Claim(..) => Route::Ends(Err(Failure::Unavailable("full".into()))),
+            _ => Route::Arrives,
+        });
+        assert_eq!(stage.reply(ticket), Some(&Reply::Unknown(UnknownReason::Store("full".into()))), "{wait:?}");
+    }
+}
+
+#[test]
 fn a_process_that_stops_exits_when_its_answers_have_ended_and_leaves_nothing() {
     for kind in StoreKind::ALL {
         let (mut stage, grant) = Stage::held(kind, 1);
