@@ -77,12 +77,8 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     proxy.heal();
     let doubted = open();
     ensure!(matches!(doubted, Err(Failure::Unavailable(_))), "{doubted:?}");
-    wait_for_value(
-        "the right is named",
-        || Ok(open()),
-        |it| matches!(it, Err(Failure::Unavailable(why)) if why.contains("rbac.locks")),
-    )?
-    .ok();
+    let names_right = |it: &_| matches!(it, Some(Failure::Unavailable(why)) if why.contains("rbac.locks"));
+    wait_for_value("the right is named", || Ok(open().err()), names_right)?;
     ensure!(leases()?.is_empty());
 
     apply_templates(server, namespace, &[ROLE_FILE], &["--set", "lock.kind=lease,rbac.locks=true"])?;

@@ -52,7 +52,7 @@ struct ServerState {
     /// Before this instant a 403 is no missing right. An outage makes it infinite, and the next 403 sets it.
     starting_until: AtomicU64,
     /// Before this instant a 403 is not final. It is set in the same way.
-    patient_until: AtomicU64,
+    final_from: AtomicU64,
 }
 
 impl ServerState {
@@ -67,7 +67,7 @@ impl ServerState {
             now.nanos() < until.load(Ordering::Relaxed)
         };
         let may_be_starting = is_within(&self.starting_until, START_MAX);
-        let may_pass = is_within(&self.patient_until, SLOW_START_MAX) && fault.code == ApiCode::Forbidden;
+        let may_pass = is_within(&self.final_from, SLOW_START_MAX) && fault.code == ApiCode::Forbidden;
         let error = LeaseError::new(fault, user, namespace, may_be_starting);
         if may_pass { error.not_final() } else { error }
     }
