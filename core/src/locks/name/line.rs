@@ -44,8 +44,8 @@ pub(super) struct Line {
     /// How many releases were reported since that read. Each record ahead takes at least one.
     releases: usize,
     stall: Option<Stall>,
-    /// When the process last saw one of those ahead take its turn, or join.
-    moved_at: Option<Instant>,
+    /// The last of those ahead that was seen to take its turn or to join, and when.
+    moved: Option<(Instant, Identity)>,
     /// When the process last gave up on some of those ahead.
     passed_at: Option<Instant>,
     /// Records to delete.
@@ -112,7 +112,7 @@ impl Line {
             must_read: false,
             releases: 0,
             stall: None,
-            moved_at: None,
+            moved: None,
             passed_at: None,
             unwanted: Vec::new(),
             joins: 0,
@@ -139,18 +139,10 @@ impl Line {
         self.ahead.iter().map(|record| usize::from(record.requests)).sum()
     }
 
-    /// The replica that is first in line.
-    pub(super) fn front(&self) -> Option<&Identity> {
-        self.ahead.first().map(|record| &record.identity)
-    }
-
-    /// Whether those ahead need all free slots, and one of them has shown since then that it lives.
-    pub(super) fn takes_all(&self, free: usize, since: Instant) -> bool {
-        self.requests_ahead() >= free && self.has_moved(since)
-    }
-
-    pub(super) fn has_moved(&self, since: Instant) -> bool {
-        self.moved_at.is_some_and(|at| at >= since)
+    /// A replica ahead that has shown since then that it lives, if those ahead need all `free` slots.
+    pub(super) fn live_rival(&self, free: usize, since: Instant) -> Option<Identity> {
+        let (at, identity) = self.moved.as_ref()?;
+        (*at >= since && self.requests_ahead() >= free).then(|| identity.clone())
     }
 
     /// Whether the places of others have cost time since then.
@@ -227,8 +219,8 @@ impl Line {
         self.releases += 1;
         self.is_read &= self.own.is_some() || self.has_others();
         // One place can be for many short turns.
-        if self.ahead.first().is_some_and(|first| by.map_or(is_only_slot, |by| by == first.session)) {
-            (self.stall, self.moved_at) = (None, Some(now));
+        if let Some(first) = self.ahead.first().filter(|first| by.map_or(is_only_slot, |by| by == first.session)) {
+            (self.stall, self.moved) = (None, Some((now, first.identity.clone())));
         }
     }
 
@@ -287,8 +279,8 @@ impl Line {
         }
         let stayed = self.ahead.iter().zip(&ahead).take_while(|(before, after)| before == after).count();
         // A record that has gone proves nothing, because its session may have expired.
-        if self.has_others() && ahead.last().is_some_and(|last| !self.ahead.contains(last)) {
-            self.moved_at = Some(now);
+        if let Some(last) = ahead.last().filter(|last| self.has_others() && !self.ahead.contains(last)) {
+            self.moved = Some((now, last.identity.clone()));
         }
         self.own.take_if(|_| !has_own);
         (self.ahead, self.is_read, self.must_read, self.releases) = (ahead, true, false, 0);

@@ -149,8 +149,8 @@ impl Name {
     fn late_reply(&self, cx: &Context, waiter: &Waiter) -> Reply {
         let line = self.line.as_ref().filter(|line| cx.failure.is_none() && line.has_held_up(waiter.arrived));
         let Some(line) = line else { return Reply::Unknown(cx.why_no_answer()) };
-        let front = line.front().filter(|_| line.has_moved(waiter.arrived));
-        front.cloned().map_or(Reply::Unknown(UnknownReason::SilentWaiter(REPLY_TIMEOUT)), Reply::Held)
+        line.live_rival(1, waiter.deadline)
+            .map_or(Reply::Unknown(UnknownReason::SilentWaiter(REPLY_TIMEOUT)), Reply::Held)
     }
 
     /// Why this request cannot have the lock. `None`: it may still get it, or a call will tell.
@@ -161,13 +161,9 @@ impl Name {
         cx.session.valid(now)?;
         let taken = self.slots.iter().take_while(|(index, state)| *index < waiter.of && !state.is_unused());
         if let free @ 1.. = usize::from(waiter.of) - taken.count() {
-            return self
-                .line
-                .as_ref()
-                .filter(|line| line.takes_all(free, waiter.arrived))?
-                .front()
-                .cloned()
-                .map(Reply::Held);
+            // Those in line may have died since a turn early in a long wait.
+            let lately = waiter.arrived.max(now.boot.before(AWAY_MAX));
+            return self.line.as_ref()?.live_rival(free, lately).map(Reply::Held);
         }
         for (session, identity) in self.foreign(waiter.of) {
             self.last_read.filter(|sent| *sent >= waiter.arrived)?;

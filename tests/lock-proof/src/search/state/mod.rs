@@ -11,7 +11,7 @@ use bellwether_core::locks::ExpiryOperation::Move;
 use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{
     Answer, Call, Failure, LockEffect, LockEvent, LockName, LockNotice, LockSettings, Operation, Owner, Reply, Request,
-    RequestKind, Slot, Ticket, VALID_FOR_MAX, VALID_FOR_MIN, WatchReport,
+    RequestKind, Slot, Space, Ticket, VALID_FOR_MAX, VALID_FOR_MIN, WatchReport,
 };
 use bellwether_core::model::{ClaimStore, StoreKind};
 use bellwether_core::records::Stored;
@@ -22,7 +22,7 @@ use simulation::{MachineClock, Violation, nanos};
 
 use self::races::only_reads;
 pub(super) use self::steps::Step;
-use super::bounds::{Bound, Left, Sight};
+use super::bounds::{Bound, Left, Order, Sight};
 use super::memo::Memo;
 use super::shared::{Shared, Unhashed};
 
@@ -67,6 +67,8 @@ struct Side {
 pub(super) struct State {
     now: Duration,
     pub left: Left,
+    /// Otherwise the store refuses each place in the line at once. Places give no right, and multiply the orders of calls.
+    has_line: bool,
     store: Shared<ClaimStore>,
     replica: Option<Shared<ClaimStore>>,
     sides: [Shared<Side>; 2],
@@ -121,6 +123,7 @@ impl Side {
 impl State {
     pub fn new(bound: &Bound) -> Self {
         let mut state = Self {
+            has_line: matches!(bound.order, Order::Fixed),
             now: Duration::ZERO,
             left: Left::PLENTY,
             store: Shared::new(ClaimStore::new(bound.kind)),
@@ -334,13 +337,18 @@ impl State {
     }
 
     fn hand_in(&mut self, at: usize, event: Option<LockEvent>) -> Verdict {
-        let mut watch_begins = false;
+        let (mut watch_begins, mut refused) = (false, None);
         let (process, effects) =
             self.memo.0.step(&self.sides[at].process, clock(at).reading(nanos(self.now)), event)?;
         self.sides[at].edit().process = process;
         for effect in effects.iter().cloned() {
             let side = self.sides[at].edit();
             match effect {
+                LockEffect::Call(Call { subject, operation: Operation::Claim(slot, _), .. })
+                    if slot.name.space() == Space::Waiters && !self.has_line =>
+                {
+                    refused = Some(LockEvent::Answered(subject, Ok(Answer::NoSession)));
+                }
                 LockEffect::Call(call) => {
                     side.calls.push(OpenCall { call: Shared::new(call), stage: Stage::Sent, is_disturbed: false });
                 }
@@ -353,7 +361,8 @@ impl State {
             }
         }
         self.sides[at].edit().calls.sort_by_key(|open| (open.stage == Stage::Failed, open.call.subject.clone()));
-        if watch_begins { self.hand_in(at, Some(LockEvent::Watch(WatchReport::Began))) } else { Ok(()) }
+        let began = watch_begins.then_some(LockEvent::Watch(WatchReport::Began));
+        refused.into_iter().chain(began).try_for_each(|event| self.hand_in(at, Some(event)))
     }
 
     fn receive(&mut self, at: usize, ticket: Ticket, reply: &Reply) -> Verdict {
