@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::line::{Action, JOIN_AFTER, LineStep};
+use super::line::LineStep;
 use super::{HeldRecord, Hold, Name, SlotState};
 use crate::ids::Revision;
 use crate::locks::calls::ExpiryOperation::Move;
@@ -81,44 +81,6 @@ impl Name {
         Some((at.max(self.pause_until), step))
     }
 
-    fn next_write_of_line(&self, now: Instant, me: SessionId) -> Option<(Instant, Step)> {
-        let line = self.line.as_ref()?;
-        let joins_at = self.waiters.iter().find(|it| it.has_wait()).map(|it| it.since.after(JOIN_AFTER));
-        line.next_write(now, me, joins_at).map(|(at, step)| (at, Step::Line(step)))
-    }
-
-    fn next_for_waiters(&self, now: Instant, cx: &Context, read: Step) -> Option<(Instant, Step)> {
-        let read_line = (now, Step::Line(LineStep::Read { sent: now }));
-        let action = match (self.free_slots().next(), self.line.as_ref().zip(self.waiters.front())) {
-            (None, _) if self.missed_release && !self.waiters.is_empty() => return Some((now, read)),
-            (None, Some((line, _))) if line.reads_early() => return Some(read_line),
-            (None, _) => return Some((self.next_poll(cx)?, read)),
-            (Some(_), None) => Action::TryClaim,
-            (Some(_), Some((line, first))) => {
-                line.action(first.since, self.free_slots().count(), self.last_read, cx.settings.store.limits)
-            }
-        };
-        let claim = |left_free, from_line| {
-            let index = self.free_slots().nth(left_free)?;
-            let purpose = self.wanted_for.clone().unwrap_or(Purpose::Lock);
-            let process = self.waiters.iter().find(|it| index < it.of).and_then(|it| it.process.clone());
-            Some(Step::Claim { index, floor: cx.highest_token, purpose, process, from_line })
-        };
-        match action {
-            Action::TryClaim => Some((self.turns.claim_at, claim(0, false)?)),
-            Action::Claim(left_free) => Some((now, claim(left_free, true)?)),
-            Action::ReadLine => Some(read_line),
-            Action::ReadSlots(at) => Some((at, read)),
-            Action::Nothing => None,
-        }
-    }
-
-    /// The slots that may be free and that a request can use, lowest first.
-    pub(super) fn free_slots(&self) -> impl Iterator<Item = u16> {
-        let of = self.waiters.iter().map(|waiter| waiter.of).max().unwrap_or(self.wanted_for.is_some().into());
-        (0..of).filter(|index| self.get(*index).is_none())
-    }
-
     /// The record in the line that this process has, or is about to have.
     pub(in crate::locks) fn place_in_line(&self) -> Option<Slot> {
         let joining = match &self.call {
@@ -126,15 +88,6 @@ impl Name {
             Some(_) | None => None,
         };
         joining.or(self.line.as_ref()?.own_index()).map(|index| self.key.name.line().slot(index))
-    }
-
-    /// Waiters also read while they have a watch, because it may have fallen silent.
-    fn next_poll(&self, cx: &Context) -> Option<Instant> {
-        self.foreign(self.waiters.iter().map(|waiter| waiter.of).max()?).next()?;
-        let (settings, has_watch) = (&cx.settings, cx.watch.has_begun());
-        let interval =
-            if has_watch { settings.timings.keepalive_interval() } else { settings.store.limits.poll_interval };
-        Some(self.last_read.map_or(self.pause_until, |sent| sent.after(interval)))
     }
 
     /// Sends the next call, if it is still due.
@@ -265,37 +218,6 @@ impl Name {
                     self.must_read = self.must_read && self.held().count() > 0;
                 }
             }
-        }
-    }
-
-    fn tell_line_of_claim(&mut self, now: Instant, from_line: bool, answer: Option<&Answer>) {
-        if let Some(line) = &mut self.line {
-            line.on_claim(from_line, matches!(answer, Some(Answer::Claimed(..))));
-        }
-        if answer == Some(&Answer::OthersWait) {
-            self.meet_others(now).on_others_wait();
-        } else if answer == Some(&Answer::Conflict) {
-            self.meet_others(now);
-        }
-    }
-
-    fn on_line_result(
-        &mut self,
-        now: Instant,
-        cx: &Context,
-        (step, session): (LineStep, SessionId),
-        result: Result<Answer, Failure>,
-    ) {
-        match (&step, &result, &mut self.line) {
-            (LineStep::Read { .. }, Err(failure @ (Failure::OtherServer | Failure::Unavailable(_))), _) => {
-                self.pause_until = now.after(failure.pause());
-            }
-            (.., Some(line)) => line.on_result(now, cx, step, result),
-            (.., None) => {}
-        }
-        // A place does not move to a new session in etcd.
-        if Some(session) != cx.session.id() {
-            self.leave_line();
         }
     }
 

@@ -8,6 +8,7 @@ mod for_group;
 mod line;
 mod requests;
 mod turns;
+mod waiting;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -225,31 +226,6 @@ impl Name {
         let forget_at = Some(self.turns.keep_until).filter(|at| !is_busy && cx.is_running() && now.boot < *at);
         cx.schedule.wake(subject, self.deadlines().filter(|at| *at > now.boot).chain(call_at).chain(forget_at).min());
         is_busy || forget_at.is_some()
-    }
-
-    fn settle_line(&mut self, now: Instant, cx: &mut Context) {
-        self.away.retain(|away| now < away.until && cx.is_running());
-        let oldest =
-            self.waiters.front().map(|it| it.since).into_iter().chain(self.away.iter().map(|it| it.since)).min();
-        if oldest.is_some() && self.has_foreign(self.width) {
-            self.meet_others(now);
-        }
-        let Some(mut line) = self.line.take() else { return };
-        // The patience with those ahead does not begin anew with each request of an owner.
-        let has_free_slot = self.free_slots().next().is_some() || (self.waiters.is_empty() && line.is_stalled());
-        line.settle(now, oldest, has_free_slot);
-        if line.has_others() && self.waits(now) {
-            cx.effects.extend(cx.watch.need(now));
-        }
-        self.line = Some(line);
-    }
-
-    fn meet_others(&mut self, now: Instant) -> &mut Line {
-        self.line.get_or_insert_with(|| Box::new(Line::new(now)))
-    }
-
-    fn leave_line(&mut self) {
-        self.line.iter_mut().for_each(|line| line.leave());
     }
 
     fn deadlines(&self) -> impl Iterator<Item = Instant> {
