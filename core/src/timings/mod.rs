@@ -1,18 +1,17 @@
 //! The timings of an election. Every value of [`Timings`] is consistent, because its constructor checks the relations.
 
+mod fault;
+mod limits;
+
 use std::time::Duration;
 
-use thiserror::Error;
+pub use self::fault::TimingFault;
+pub use self::limits::{FAILOVER_TIME_MIN, LEASE_TTL_MAX, LEASE_TTL_MIN};
+use self::limits::{PROMISED_RIGHT_MIN, TIMING_MIN};
 
-/// The shortest lease TTL. It is etcd's own minimum with the default election timeout of 1 s: ceil(1.5 × 1 s).
-pub const LEASE_TTL_MIN: Duration = Duration::from_secs(2);
-/// The longest lease TTL. After a crash there may be no leader for that long, so more than an hour must be a mistake.
-pub const LEASE_TTL_MAX: Duration = Duration::from_hours(1);
 /// With a shorter lease TTL, a candidate can lose its lease while etcd elects its own leader. That takes 2 to 3 s; one
 /// of twelve elections took 3.03 s.
 pub const ETCD_ELECTION_SAFE_TTL: Duration = Duration::from_secs(8);
-/// The shortest keep-alive interval, attempt timeout and safety margin. Shorter ones cost more than they protect.
-const TIMING_MIN: Duration = Duration::from_millis(10);
 /// What a shortened lease must leave for a renewal and its two attempts: 200 ms each.
 const RENEWAL_TIME_MIN: Duration = Duration::from_millis(600);
 
@@ -30,11 +29,6 @@ const STOP_TIME_DEFAULT_MAX: Duration = Duration::from_secs(10);
 const STOP_TIME_DEFAULT_MIN: Duration = Duration::from_millis(100);
 /// A hedge (the same request to another endpoint) is sent after this, or after R/2 if that is shorter.
 const HEDGE_DELAY_MAX: Duration = Duration::from_millis(500);
-/// The shortest `--failover-time`. Less leaves a leader no time to replace a deputy that has died.
-pub const FAILOVER_TIME_MIN: Duration = Duration::from_secs(2);
-/// What a promise must leave after its margin and the stop of the work: 750 ms until a silent deputy is dismissed, and
-/// time for that write.
-const PROMISED_RIGHT_MIN: Duration = Duration::from_secs(1);
 /// With a deputy, the longest default of `--keepalive-interval`. An outage of the store may begin just before a renewal,
 /// so each second here is one less that the leader outlasts.
 const KEEPALIVE_INTERVAL_DEFAULT_MAX: Duration = Duration::from_secs(10);
@@ -104,127 +98,6 @@ pub struct PromiseTimings {
     pub margin: Duration,
     /// G: subtracted too, so that the work has ended before the release.
     pub stop_time: Duration,
-}
-
-/// One relation that does not hold, with both sides in the text.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum TimingFault {
-    /// Too short or too long.
-    #[error("--lease-ttl: {0:?} is out of range; choose {LEASE_TTL_MIN:?} to {LEASE_TTL_MAX:?}")]
-    LeaseTtlRange(Duration),
-    /// A session is a lease, and has the same limits.
-    #[error("--session-ttl: {0:?} is not possible; choose whole seconds, {LEASE_TTL_MIN:?} to {LEASE_TTL_MAX:?}")]
-    SessionTtl(Duration),
-    /// A session could not be renewed in time.
-    #[error("--safety-margin: {margin:?} leaves too little of --session-ttl {session_ttl:?}; raise --session-ttl")]
-    MarginOutlastsSession {
-        /// `--session-ttl`
-        session_ttl: Duration,
-        /// The margin of a session.
-        margin: Duration,
-    },
-    /// Too short to replace a deputy in.
-    #[error("--failover-time: {0:?} is too short; choose at least {FAILOVER_TIME_MIN:?}")]
-    FailoverTooShort(Duration),
-    /// The lease would end first, so the deputy would gain nothing.
-    #[error(
-        "--failover-time: {failover_time:?} is not shorter than --lease-ttl {lease_ttl:?}, after which another replica \
-         takes over anyway; lower --failover-time or raise --lease-ttl"
-    )]
-    FailoverOutlastsLease {
-        /// P: `--failover-time`
-        failover_time: Duration,
-        /// T: `--lease-ttl`
-        lease_ttl: Duration,
-    },
-    /// The margin leaves too little of a promise.
-    #[error(
-        "--safety-margin: {margin:?} does not fit into --failover-time {failover_time:?}, because the leader also stops \
-         that long before its deputy releases the lock; --failover-time must be {PROMISED_RIGHT_MIN:?} longer than the \
-         margin, so raise it"
-    )]
-    MarginOutlastsPromise {
-        /// P: `--failover-time`
-        failover_time: Duration,
-        /// The margin of a promise.
-        margin: Duration,
-    },
-    /// The work must be able to end before the deputy releases the lock.
-    #[error(
-        "--stop-timeout: {stop_time:?} does not fit into --failover-time {failover_time:?}, because the work must have \
-         ended before the deputy releases the lock; choose at most {most:?}, or raise --failover-time"
-    )]
-    StopOutlastsPromise {
-        /// P: `--failover-time`
-        failover_time: Duration,
-        /// G: `--stop-timeout`
-        stop_time: Duration,
-        /// The longest G that fits.
-        most: Duration,
-    },
-    /// etcd counts leases in whole seconds.
-    #[error(
-        "--lease-ttl: {0:?} is not a whole number of seconds, and etcd counts leases in seconds; choose {1}s or {2}s"
-    )]
-    LeaseTtlFraction(Duration, u64, u64),
-    /// An interval that is too short.
-    #[error("{flag}: {value:?} is too short; choose at least {TIMING_MIN:?}")]
-    TooShort {
-        /// The flag that set it.
-        flag: &'static str,
-        /// What was set.
-        value: Duration,
-    },
-    /// K + 2R + M ≤ T fails: two attempts must fit between a renewal and `until`.
-    #[error(
-        "--lease-ttl: {lease_ttl:?} is too short for two renewal attempts: --keepalive-interval {keepalive_interval:?} + \
-         2 × --attempt-timeout {attempt_timeout:?} + --safety-margin {safety_margin:?} = {sum:?} > {lease_ttl:?}; \
-         raise --lease-ttl or lower one of the others"
-    )]
-    RenewalDoesNotFit {
-        /// T: `--lease-ttl`
-        lease_ttl: Duration,
-        /// K: `--keepalive-interval`
-        keepalive_interval: Duration,
-        /// R: `--attempt-timeout`
-        attempt_timeout: Duration,
-        /// M: `--safety-margin`
-        safety_margin: Duration,
-        /// K + 2R + M
-        sum: Duration,
-    },
-    /// K + 2R + G + M ≤ T fails: the work must be able to end before another candidate may lead.
-    #[error(
-        "--stop-timeout: {stop_time:?} does not fit into the lease: --keepalive-interval {keepalive_interval:?} + 2 × \
-         --attempt-timeout {attempt_timeout:?} + --stop-timeout {stop_time:?} + --safety-margin {safety_margin:?} = {sum:?} > \
-         --lease-ttl {lease_ttl:?}; raise --lease-ttl or lower one of the others"
-    )]
-    StopDoesNotFit {
-        /// T: `--lease-ttl`
-        lease_ttl: Duration,
-        /// K: `--keepalive-interval`
-        keepalive_interval: Duration,
-        /// R: `--attempt-timeout`
-        attempt_timeout: Duration,
-        /// M: `--safety-margin`
-        safety_margin: Duration,
-        /// G: `--stop-timeout`
-        stop_time: Duration,
-        /// K + 2R + G + M
-        sum: Duration,
-    },
-    /// The last answer must be able to expire before a voluntary release.
-    #[error(
-        "--answer-validity: {answer_validity:?} > --drain-timeout {drain_timeout:?}: a release waits until the last \
-         answer has expired, so --drain-timeout must be at least as long; lower --answer-validity or raise \
-         --drain-timeout"
-    )]
-    ValidityOutlastsDrain {
-        /// V: `--answer-validity`
-        answer_validity: Duration,
-        /// `--drain-timeout`
-        drain_timeout: Duration,
-    },
 }
 
 impl Timings {

@@ -1,0 +1,15 @@
+//! The bounds that a user's timings must keep.
+
+use std::time::Duration;
+
+/// The shortest lease TTL. It is etcd's own minimum with the default election timeout of 1 s: ceil(1.5 × 1 s).
+pub const LEASE_TTL_MIN: Duration = Duration::from_secs(2);
+/// The longest lease TTL. After a crash there may be no leader for that long, so more than an hour must be a mistake.
+pub const LEASE_TTL_MAX: Duration = Duration::from_hours(1);
+/// The shortest keep-alive interval, attempt timeout and safety margin. Shorter ones cost more than they protect.
+pub(super) const TIMING_MIN: Duration = Duration::from_millis(10);
+/// The shortest `--failover-time`. Less leaves a leader no time to replace a deputy that has died.
+pub const FAILOVER_TIME_MIN: Duration = Duration::from_secs(2);
+/// What a promise must leave after its margin and the stop of the work: 750 ms until a silent deputy is dismissed, and
+/// time for that write.
+pub(super) const PROMISED_RIGHT_MIN: Duration = Duration::from_secs(1);
