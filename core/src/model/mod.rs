@@ -59,13 +59,13 @@ impl CandidateCall {
             | Call::Resume { .. }
             | Call::Announce { .. }
             | Call::NameSuccessor { .. }
+            | Call::ReleaseFor { .. }
             | Call::MarkReset { .. } => true,
             Call::Probe
             | Call::Observe { .. }
             | Call::ReadSuccessor { .. }
             | Call::Find { .. }
             | Call::ReadLeader(_)
-            | Call::ReleaseFor { .. }
             | Call::Confirm
             | Call::Revoke { .. }
             | Call::Unregister { .. }

@@ -209,7 +209,7 @@ pub enum Call {
     ReadLeader(Identity),
     /// `TXN IF create_revision(lock)==token AND lease(lock)==lease AND mod_revision(the leader's key)==version AND
     /// lease(it)==lease THEN delete(lock), delete(the leader's key)`. The key `held` goes with them if it has this lease.
-    /// If a condition does not hold, the call still succeeds.
+    /// If a condition does not hold, the call still succeeds. A full etcd refuses it.
     ReleaseFor {
         /// The silent leader.
         leader: Identity,

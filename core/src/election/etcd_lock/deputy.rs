@@ -86,8 +86,7 @@ impl EtcdLock {
 
     fn release_for_leader(&self) -> Option<Call> {
         let Duty::Release(id) = self.link.directive.deputy.duty else { return None };
-        // No candidate can claim in a full etcd, but a leader that was only paused can go on.
-        let LeaderKey { token, key, tried, .. } = self.leader_key().filter(|_| !self.alarms.no_space)?;
+        let LeaderKey { token, key, tried, .. } = self.leader_key()?;
         let key = key.as_ref().filter(|key| id.is_named_by(key.deputy().map(|deputy| deputy.id)))?;
         let (leader, lease, version) = (key.identity.clone(), key.lease?, key.mod_revision);
         tried.is_none_or(|(tried, _)| tried != version).then_some(Call::ReleaseFor {

@@ -52,7 +52,10 @@ pub(super) async fn release_for(
     let txn = |held: Option<HeldOps<'_>>| {
         let mut deletes = vec![TxnOp::delete(keys.lock(), None), TxnOp::delete(leader.as_str(), None)];
         deletes.extend(held.map(|held| held.if_of(None, Some(lease), held.delete())));
-        Txn::new().when(is_unchanged(keys, &leader, lease, versions)).and_then(deletes).or_else([keys.read_lock()])
+        let release = Txn::new().when(is_unchanged(keys, &leader, lease, versions)).and_then(deletes);
+        // No candidate can claim in a full etcd, but a leader that was only paused can go on. So a full etcd must refuse
+        // the release. It does so because of this put, although a transaction without a condition never runs it.
+        Txn::new().and_then([TxnOp::txn(release)]).or_else([TxnOp::put(leader.as_str(), "", None)])
     };
     gone(&keys.held.write(&mut client, txn).await?)
 }
