@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use nix::libc::{self, SIGPWR, SIGRTMAX, SIGRTMIN, SIGSTKFLT};
+use nix::sys::signal::SigSet;
 use signal_hook::consts::{
     SIGALRM, SIGCONT, SIGHUP, SIGINT, SIGIO, SIGPROF, SIGQUIT, SIGTERM, SIGTSTP, SIGURG, SIGUSR1, SIGUSR2, SIGVTALRM,
     SIGWINCH, SIGXCPU, SIGXFSZ,
@@ -196,6 +197,12 @@ impl Drop for Signals {
             unregister(action);
         }
     }
+}
+
+/// Blocks SIGCONT on this thread. Call this first on every thread except the one that serves. If another thread
+/// received SIGCONT, the thread that serves could continue before the handler in `api/stopped_write.rs` has run.
+pub fn block_sigcont() {
+    SigSet::from(nix::sys::signal::SIGCONT).thread_block().expect("a set with one valid signal can be blocked");
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub use self::promises::{AnswerGuard, Promises, ReleaseHold};
 pub use self::resign::{COOLDOWN_DEFAULT, parse_cooldown};
 pub use self::server::{BoundServer, Limits, REQUEST_HEAD_BYTES_MAX};
 pub use self::shared::{Shared, SidecarInfo};
-pub use self::stopped_write::{block_sigcont, install_sigcont_handler};
+pub use self::stopped_write::install_sigcont_handler;
 pub use self::workers::SharedWorkers;
 use crate::time::ClockReading;
 

@@ -12,7 +12,6 @@ use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use nix::errno::Errno;
-use nix::sys::signal::{SigSet, Signal};
 use nix::sys::socket::{Shutdown, shutdown};
 use signal_hook::SigId;
 use signal_hook::consts::SIGCONT;
@@ -62,14 +61,6 @@ fn abort_current_write() {
         let _already_closed = shutdown(socket, Shutdown::Both);
         Errno::set_raw(errno);
     }
-}
-
-/// Blocks SIGCONT on this thread. Call this first on every thread except the one that serves. If another thread
-/// received SIGCONT, the thread that serves could continue before the handler has run.
-pub fn block_sigcont() {
-    let mut only = SigSet::empty();
-    only.add(Signal::SIGCONT);
-    only.thread_block().expect("a set with one valid signal can be blocked");
 }
 
 #[cfg(test)]

@@ -32,15 +32,17 @@ mod variables;
 
 use std::ffi::OsString;
 use std::future::Future;
+use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 pub use exit::Exit;
 
-use crate::api::block_sigcont;
 use crate::input::{ConfigFault, printable, variable};
 use crate::settings::{NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
+use crate::signals::block_sigcont;
+use crate::telemetry::outlet::wait_for_readers;
 use exec::ExecFlags;
 use guard::GuardFlags;
 use output::{fail, print, print_error};
@@ -94,16 +96,26 @@ enum Command {
     Guard(GuardFlags),
 }
 
+/// How long a sidecar that exits waits for the reader of its log. Its next process must be able to start.
+const LAST_LINES_WAIT: Duration = Duration::from_secs(2);
+
 /// Runs the command that the arguments name.
 #[must_use]
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
     let arguments = with_subcommand(arguments.into_iter().collect());
-    let matches = match command().try_get_matches_from(&arguments) {
+    let exit = run_subcommand(&arguments);
+    let is_sidecar = arguments.get(1).is_some_and(|name| name == "run" || name == "exec");
+    wait_for_readers(if is_sidecar { LAST_LINES_WAIT } else { Duration::MAX });
+    exit
+}
+
+fn run_subcommand(arguments: &[OsString]) -> Exit {
+    let matches = match command().try_get_matches_from(arguments) {
         Ok(matches) => matches,
         Err(error) => {
             let is_help = error.kind() == ErrorKind::DisplayHelp;
-            let Some(help) = is_help.then(|| short_help::if_asked(&arguments)).flatten() else {
-                return usage(&error, &arguments);
+            let Some(help) = is_help.then(|| short_help::if_asked(arguments)).flatten() else {
+                return usage(&error, arguments);
             };
             print(&help);
             return Exit::Done;
@@ -111,7 +123,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
     };
     let cli = match Cli::from_arg_matches(&matches) {
         Ok(cli) => cli,
-        Err(error) => return usage(&error, &arguments),
+        Err(error) => return usage(&error, arguments),
     };
     // A sidecar that starts has these warnings in its log.
     let has_log = matches!(cli.command, Command::Run(_) | Command::Exec(_) | Command::Guard(_));

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::io::{self, Write};
 
 use super::exit::Exit;
+use crate::telemetry::outlet::STDERR;
 
 /// Writes to stdout. A closed pipe (`bellwether status | head -1`) is not an error of this program.
 pub fn print(text: &str) {
@@ -12,9 +13,9 @@ pub fn print(text: &str) {
     let _reader_gone = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
 }
 
-/// Writes to stderr, which may be closed.
+/// Writes to stderr, which may be closed or full.
 pub fn print_error(text: &str) {
-    let _reader_gone = io::stderr().lock().write_all(text.as_bytes());
+    STDERR.send(text.as_bytes());
 }
 
 /// Prints an error, and returns the exit code that it causes.

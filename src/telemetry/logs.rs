@@ -7,6 +7,8 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+use super::outlet::STDERR;
+
 /// Format and level of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogConfig {
@@ -54,7 +56,7 @@ pub fn init_for_job() {
 }
 
 fn init_with(format: LogFormat, filter: Targets) {
-    let subscriber = subscriber(format, filter, io::stderr().is_terminal(), io::stderr);
+    let subscriber = subscriber(format, filter, io::stderr().is_terminal(), || &STDERR);
     subscriber.try_init().expect("a process sets up its logs once");
 }
 
@@ -67,8 +69,7 @@ fn subscriber<W>(
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    // Writing a log line can fail, when the disk is full or the reader has ended. The library would report that on
-    // stderr, which is the log itself, and panic. So its report is off.
+    // The library would report its own errors directly on stderr, which can block or panic. So that report is off.
     let builder =
         tracing_subscriber::fmt().with_max_level(LevelFilter::TRACE).with_writer(writer).log_internal_errors(false);
     let text = match format {

@@ -1,8 +1,10 @@
 //! `bellwether run` as a process: how it starts and how it ends. No etcd is needed for that.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File, OpenOptions};
+use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
@@ -50,6 +52,42 @@ fn sigterm_and_sigint_stop_it_with_exit_code_0_and_sighup_does_not() -> Result<(
 #[test]
 fn a_log_that_cannot_be_written_does_not_stop_it() -> Result<()> {
     assert_stops_gracefully(&mut start_in_shell("2>/dev/full")?, Signal::SIGTERM)
+}
+
+/// A pipe that is full, and its only reader.
+fn full_pipe(path: &Path) -> Result<File> {
+    assert!(Command::new("mkfifo").arg(path).status()?.success());
+    let mut pipe = OpenOptions::new().read(true).write(true).custom_flags(nix::libc::O_NONBLOCK).open(path)?;
+    while pipe.write(&[b'\n'; 4096]).is_ok() {}
+    Ok(pipe)
+}
+
+fn start_leader_writing_to(pipe: &Path, locks: &Path) -> Result<Sidecar> {
+    let binary = locks.join("start");
+    write_program(&binary, &format!("#!/bin/bash\nexec {BINARY} \"$@\" &>{}\n", pipe.display()))?;
+    let options = SidecarOptions::new(binary, "web-0", &[]).with(&["--lock", "file", "--lock-dir"]);
+    Ok(Sidecar::start_leader(&options.with(&[&locks.display().to_string()]))?.0)
+}
+
+#[test]
+fn a_reader_that_has_stopped_blocks_neither_the_leader_nor_its_exit() -> Result<()> {
+    let folder = TempDir::new()?;
+    let _pipe = full_pipe(&folder.path().join("pipe"))?;
+    assert_stops_gracefully(&mut start_leader_writing_to(&folder.path().join("pipe"), folder.path())?, Signal::SIGTERM)
+}
+
+#[test]
+fn a_reader_that_goes_on_gets_the_lines_that_have_waited() -> Result<()> {
+    let folder = TempDir::new()?;
+    let mut pipe = full_pipe(&folder.path().join("pipe"))?;
+    let _leader = start_leader_writing_to(&folder.path().join("pipe"), folder.path())?;
+    let mut read = Vec::new();
+    wait_for("stdout and the log name the leader", || {
+        // The read ends with an error when the pipe is empty.
+        pipe.read_to_end(&mut read).ok();
+        let text = String::from_utf8_lossy(&read);
+        Ok(text.contains("\nweb-0 is the leader\n") && text.contains(r#""to":"leading""#))
+    })
 }
 
 /// A thread may wait for a name server that does not answer, or for a file on a network that is gone. The thread cannot

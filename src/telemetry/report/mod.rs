@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use tracing::{debug, error, info, warn};
 
+use super::outlet::STDOUT;
 use crate::driver::ElectionConfig;
 use crate::election::etcd::{CallErrorKind, Operation};
 use crate::election::{ClaimResult, Notice, RenewalFailure};
@@ -121,7 +122,7 @@ impl Reporter {
         if runs_a_command {
             Self::new(config, label, Box::new(LogWriter))
         } else {
-            Self::new(config, label, Box::new(io::stdout()))
+            Self::new(config, label, Box::new(&STDOUT))
         }
     }
 
@@ -235,10 +236,7 @@ impl Reporter {
             info!(leader = %name, term, epoch, "another candidate leads");
         }
         // The election goes on even when stdout cannot be written to.
-        let line = format!("{name} is the leader\n");
-        if let Err(error) = self.stdout.write_all(line.as_bytes()).and_then(|()| self.stdout.flush()) {
-            debug!(%error, "cannot write the leader's name to stdout");
-        }
+        self.stdout.write_all(format!("{name} is the leader\n").as_bytes()).ok();
     }
 
     fn etcd_failed(
