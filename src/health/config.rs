@@ -16,6 +16,18 @@ pub enum AppHealthConfig {
     Pod(PodHealthConfig),
 }
 
+impl AppHealthConfig {
+    /// The check of a process that may resume a term. It leads before the first success, so a dead application gets no
+    /// more time than in any other term.
+    #[must_use]
+    pub fn of_resumed_term(mut self) -> Self {
+        if let Self::Probed(ProbeConfig { interval, thresholds, .. }) = &mut self {
+            thresholds.start_grace = thresholds.start_grace.min(interval.saturating_mul(thresholds.failures));
+        }
+        self
+    }
+}
+
 impl fmt::Display for AppHealthConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -33,13 +33,15 @@ pub struct HeartbeatConfig {
     pub listen: SocketAddr,
     /// `host:port`
     pub advertise: Arc<str>,
+    /// `--machine`
+    pub machine: Option<String>,
 }
 
 impl HeartbeatConfig {
-    /// What this process writes into the lock. `boot_id` is the kernel's, which all containers on a machine share.
+    /// What this process writes into the lock. `machine` is `--machine`, or its default.
     #[must_use]
-    pub fn peer(&self, key: HeartbeatKey, boot_id: &str) -> Peer {
-        let hash = digest(&SHA256, boot_id.as_bytes());
+    pub fn peer(&self, key: HeartbeatKey, machine: &str) -> Peer {
+        let hash = digest(&SHA256, machine.as_bytes());
         let machine = MachineId(u64::from_be_bytes(*hash.as_ref().first_chunk().expect("it has 32 bytes")));
         Peer { address: Arc::clone(&self.advertise), key, machine }
     }

@@ -22,6 +22,9 @@ flags! {
         /// The address on which a leader hears from its standbys. They reach it at the host of --advertise [default:
         /// 0.0.0.0:4043]
         heartbeat_port: Flag<SocketAddr> = Takes::value("ADDRESS", parse_heartbeat_port),
+        /// What this replica is lost with, such as the host of its virtual machine. The leader prefers a deputy with
+        /// another name [default: the kernel's boot id]
+        machine: Flag<String> = Takes::text("NAME"),
     }
 }
 
@@ -33,12 +36,15 @@ pub(super) fn parse_heartbeat(
     environment: &ProcessEnvironment,
     faults: &mut Faults,
 ) -> Option<HeartbeatConfig> {
-    let DeputyFlags { failover_time, heartbeat_port } = &all.deputy;
+    let DeputyFlags { failover_time, heartbeat_port, machine } = &all.deputy;
     let given = heartbeat_port.text().filter(|text| !is_of_a_service(heartbeat_port, text, environment));
     if !failover_time.is_set() {
+        let why = "has no effect without --failover-time; add for example --failover-time 3s, or leave it out";
         if given.is_some() {
-            let why = "has no effect without --failover-time; add for example --failover-time 3s, or leave it out";
             faults.refuse(&[heartbeat_port], why);
+        }
+        if machine.is_set() {
+            faults.refuse(&[machine], why);
         }
         return None;
     }
@@ -61,7 +67,8 @@ pub(super) fn parse_heartbeat(
     if given.is_none() && host.parse::<Ipv6Addr>().is_err() {
         listen.set_ip(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
     }
-    Some(HeartbeatConfig { listen, advertise: HostPort { host, port: listen.port() }.to_string().into() })
+    let advertise = HostPort { host, port: listen.port() }.to_string().into();
+    Some(HeartbeatConfig { listen, advertise, machine: faults.read(machine).ok()? })
 }
 
 fn why_no_deputy(all: &RunFlags, lock: Option<&StoreDescription>) -> Option<&'static str> {
@@ -101,6 +108,7 @@ mod tests {
     #[test]
     fn a_deputy_that_cannot_work_is_refused_for_its_reason() {
         assert!(fault("--heartbeat-port :4043").contains("has no effect without --failover-time"));
+        assert!(fault("--machine rack-1").contains("has no effect without --failover-time"));
         for (more, why) in [
             ("--lock queue", "--failover-time: cannot be used with --lock queue"),
             ("--lock file --lock-dir /tmp", "--failover-time: cannot be used with --lock file"),

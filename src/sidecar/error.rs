@@ -32,7 +32,7 @@ pub enum SidecarError {
     #[error("cannot open another file: {0}; raise the limit of open files (ulimit -n)")]
     Descriptors(#[source] io::Error),
     /// A leader could not tell whether its deputy runs on another machine.
-    #[error("--failover-time: {BOOT_ID} cannot be read: {0}; mount /proc, or leave --failover-time out")]
+    #[error("--failover-time: {BOOT_ID} cannot be read: {0}; mount /proc, or set --machine")]
     NoBootId(#[source] io::Error),
     /// The system gives no random numbers.
     #[error("cannot get random numbers from the system")]

@@ -73,7 +73,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let shared =
         Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), jobs, locks.client.clone());
     shared.promises().inherit(&recovery);
-    let app_probes = AppProbes::start(config.app_health.as_ref());
+    let app_probes = start_probes(config, &recovery);
     log_start(config, &local_api, &telemetry);
     Reporter::announce_label(&config.pod_label);
     let mut listeners = JoinSet::new();
@@ -106,10 +106,15 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     })
 }
 
+fn start_probes(config: &Config, recovery: &Recovery) -> AppProbes {
+    let resumed = recovery.memory().and_then(|_| config.app_health.clone()).map(AppHealthConfig::of_resumed_term);
+    AppProbes::start(resumed.as_ref().or(config.app_health.as_ref()))
+}
+
 /// Each process has a key of its own, so a standby that means an earlier one is refused.
 async fn bind_heartbeat(config: &HeartbeatConfig) -> Result<(Peer, TcpListener), SidecarError> {
-    let boot_id = std::fs::read_to_string(BOOT_ID).map_err(SidecarError::NoBootId)?;
-    let peer = config.peer(HeartbeatKey(random_bytes()?), &boot_id);
+    let boot_id = || std::fs::read_to_string(BOOT_ID).map_err(SidecarError::NoBootId);
+    let peer = config.peer(HeartbeatKey(random_bytes()?), &config.machine.clone().map_or_else(boot_id, Ok)?);
     Ok((peer, listen_on(config.listen, "--heartbeat-port").await?))
 }
 

@@ -249,6 +249,11 @@ once. Kubernetes 1.28 sends SIGTERM to both together.
 - name: BELLWETHER_ADVERTISE
   valueFrom: {fieldRef: {fieldPath: status.podIP}}
 {{- end }}
+{{- if $settings.deputy.port }}
+# Pods in a sandbox, such as Kata or gVisor, have their own boot ids, but are lost with their node.
+- name: BELLWETHER_MACHINE
+  valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+{{- end }}
 - name: BELLWETHER_TELEMETRY
   value: {{ printf "%s:%d" $config.telemetry.host (int $config.telemetry.port) | quote }}
 - name: BELLWETHER_LOG_FORMAT

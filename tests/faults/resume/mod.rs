@@ -19,7 +19,7 @@ use support::etcd::EtcdServer;
 use support::group::{LeadingAnswer, NEVER_EXPIRES, SidecarGroup};
 use support::state_dir::{backdate, state};
 use support::{Moment, Sidecar, wait_for};
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
 use crate::fixture::{BINARY, one_member};
 
@@ -166,4 +166,18 @@ async fn an_observer_releases_the_lock_of_its_former_process() -> Result<()> {
 #[tokio::test]
 async fn a_process_that_died_early_releases_the_lock_before_its_lease_expires() -> Result<()> {
     a_former_leader_releases_the_lock_at_once(&[], "it ran for less than one lease").await
+}
+
+#[tokio::test]
+async fn a_resumed_term_gives_a_dead_application_no_time_to_start() -> Result<()> {
+    let application = NamedTempFile::new()?;
+    let health = format!("--app-health=file:{}", application.path().display());
+    let probes = ["--app-health-interval=500ms", "--app-health-timeout=500ms", "--app-health-start-grace=10m"];
+    let (_etcd, mut group, folder, _) = leader_and_standby(&[&[health.as_str()], &probes[..]].concat()).await?;
+    group.sidecar("leader")?.kill9()?;
+    folder.backdate()?;
+    application.close()?;
+    group.sidecar("leader")?.restart()?;
+    group.wait_for_log("leader", "the application is unhealthy")?;
+    group.wait_for_not_leading("leader", Moment::now()).map(drop)
 }

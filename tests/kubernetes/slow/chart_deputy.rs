@@ -12,6 +12,7 @@ const ON: &str = "lock.kind=lease,timings.failoverTime=3s";
 fn the_lease_is_long_unless_the_user_has_set_one() -> Result<()> {
     for (values, expected) in [
         ("replicas=3", &["5m"][..]),
+        ("lock.kind=postgres,postgres.url=postgres://db/shop", &["1m"]),
         ("timings.leaseTtl=1m", &["1m"]),
         ("sidecar.extraEnv[0].name=BELLWETHER_LEASE_TTL,sidecar.extraEnv[0].value=2m", &["2m"]),
         ("sidecar.extraArgs={--lease-ttl=10m},timings.failoverTime=6m", &[]),
@@ -35,7 +36,7 @@ fn only_a_candidate_opens_the_port_and_older_values_give_the_default() -> Result
         let sidecar = native_sidecar(&["--set", ON, "--set", values])?;
         let mut arguments = sidecar["args"].as_array().into_iter().flatten().filter_map(Value::as_str);
         ensure!(arguments.find_map(|it| it.strip_prefix("--heartbeat-port=")) == expected, "{values}: {sidecar}");
-        for part in ["\"heartbeat\"", "BELLWETHER_ADVERTISE"] {
+        for part in ["\"heartbeat\"", "BELLWETHER_ADVERTISE", "BELLWETHER_MACHINE"] {
             ensure!(sidecar.to_string().contains(part) == expected.is_some(), "{values}: {sidecar}");
         }
         ensure!(variable(&sidecar, "BELLWETHER_LEASE_TTL") == Some("5m"), "{values}");
