@@ -173,7 +173,8 @@ impl RecordLock {
         self.takes_part_in_handover().then(|| self.last_read.after(HANDOVER_READ_INTERVAL))
     }
 
-    /// When to read while no watch works. A leader learns enough from the answers to its renewals, if they arrive.
+    /// When to read while no watch works. A leader learns enough from the answers to its renewals, if they arrive. But
+    /// after a restart of the server, its deputy can release the row only when the leader has written it again.
     fn poll_at(&self) -> Option<Instant> {
         let lacks_answer = self.writing.is_none() && !self.unconfirmed.is_empty();
         let interval = if self.is_listed() || lacks_answer || !self.kind.is_lease() {
@@ -181,16 +182,21 @@ impl RecordLock {
         } else {
             self.settings.timings.keepalive_interval().min(UNLISTED_READ_INTERVAL_MAX)
         };
-        self.handover_read_at().or((!self.has_term() || lacks_answer).then(|| self.last_read.after(interval)))
+        let polls = !self.has_term() || lacks_answer || self.is_row_with_deputy();
+        self.handover_read_at().or(polls.then(|| self.last_read.after(interval)))
+    }
+
+    fn is_row_with_deputy(&self) -> bool {
+        !self.kind.is_lease() && self.settings.peer().is_some()
     }
 
     /// When to read once, to find out whether the holder has stopped renewing or the watch has stopped reporting. A
-    /// listed standby does so when one renewal is missing. All others wait until the lock has expired, and need no read
-    /// if they claim it.
+    /// listed standby does so when one renewal is missing, and so does one that a leader may need as the deputy of a row.
+    /// All others wait until the lock has expired, and need no read if they claim it.
     fn check_at(&self) -> Option<Instant> {
         self.observed.holder().filter(|_| !self.is_held())?;
         let renewal = self.settings.timings.keepalive_interval() + self.attempt_timeout();
-        let overdue = self.is_listed().then(|| self.observed.since().after(renewal));
+        let overdue = (self.is_listed() || self.is_row_with_deputy()).then(|| self.observed.since().after(renewal));
         let expired = self.observed.free_from().filter(|_| !self.wants_to_claim());
         overdue.into_iter().chain(expired).filter(|at| self.last_read < *at).min()
     }

@@ -57,7 +57,10 @@ fn a_standby_on_another_machine_replaces_one_on_the_leaders() {
 fn an_unfit_deputy_stays_only_until_a_fit_standby_calls_from_any_machine() {
     let loses_store: fn(&mut Stage) = |stage| stage.set_reaches_store(B, false);
     let is_deleted: fn(&mut Stage) = |stage| stage.event(B, Event::PodDeleted { deadline: stage.now().boot.after(T) });
-    for (store, fault) in STORES.into_iter().flat_map(|store| [(store, loses_store), (store, is_deleted)]) {
+    let is_of_job: fn(&mut Stage) = |stage| stage.event(B, Event::PodLife { ends_by: None, is_of_job: true });
+    for (store, fault) in
+        STORES.into_iter().flat_map(|store| [loses_store, is_deleted, is_of_job].map(|it| (store, it)))
+    {
         let mut stage = Stage::with_standbys(store, 1);
         fault(&mut stage);
         stage.live(K);

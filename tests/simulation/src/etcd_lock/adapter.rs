@@ -116,9 +116,11 @@ impl EtcdWorld {
 
     pub(super) fn check_after_effects(&mut self, node: usize) {
         let EtcdAdapter { calls, streams, watches, .. } = &self.store.adapters[node];
+        // A starved process has not taken the answers that have arrived. Their calls have ended.
+        let calls = calls.len().saturating_sub(self.nodes[node].process.as_ref().map_or(0, |it| it.inbox.len()));
         let verdict =
             the_report_stops_the_work(node, self.nodes[node].running_work(), self.store.judge.reported_end(node))
-                .and_then(|()| queues_are_bounded(node, [calls.len(), streams.len(), watches.len()]));
+                .and_then(|()| queues_are_bounded(node, [calls, streams.len(), watches.len()]));
         self.record_result(verdict);
     }
 }

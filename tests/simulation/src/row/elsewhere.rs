@@ -79,11 +79,12 @@ impl RowWorld {
         let (data, now) = (&self.store.data, self.now);
         let Elsewhere { second_table, server_behind, ways } = &mut self.store.elsewhere;
         let way = &mut ways[sent.node];
-        let has_other_path = now < way.other_path_until;
+        let used = way.used.filter(|(life, _)| *life == sent.life).map(|(_, table)| table);
+        // The same limit: a new process cannot tell two tables apart while the row is missing.
+        let has_other_path = now < way.other_path_until && (used.is_some() || data.record().is_some());
         let found = |table: &RowStore, is_on_path| FoundTable { is_on_path, has_election: table.record().is_some() };
         let second = second_table.as_ref().map(|table| found(table, has_other_path));
         let tables: Vec<_> = [found(data, !has_other_path)].into_iter().chain(second).collect();
-        let used = way.used.filter(|(life, _)| *life == sent.life).map(|(_, table)| table);
         let table = match TableChoice::among(&tables, used) {
             TableChoice::Use(table) => table,
             TableChoice::Create => 1,

@@ -51,7 +51,7 @@ struct SimulateArguments {
     /// Remove a protection, and check that the simulation detects it. A wrong name prints the list.
     #[arg(long, value_name = "NAME")]
     control: Option<String>,
-    /// Show the whole trace of a run, not only its end. For locks and shards it then has each turn of each process.
+    /// Show the whole trace of a run, not only its end. Except for `once`, it then has each turn of each process.
     #[arg(long, alias = "whole-story")]
     whole_trace: bool,
     /// Do not search for the fewest faults that break the same invariant.

@@ -153,6 +153,9 @@ impl<S: Store> World<S> {
         let event = self.next_event(node);
         S::turn_begins(self, node, event.as_ref());
         self.tally.turns += 1;
+        if let Some(event) = event.as_ref().filter(|_| self.traces_turns) {
+            self.note(format!("{node} ← {event:?}"));
+        }
         if let Some(succession) = &mut self.succession {
             succession.on_event(node, self.nodes[node].clock.reading(self.now).boot, event.as_ref());
         }
@@ -275,6 +278,9 @@ impl<S: Store> World<S> {
 
     fn carry_out_one(&mut self, node: usize, mut effect: Effect) {
         let life = self.nodes[node].life;
+        if self.traces_turns {
+            self.note(format!("{node} → {effect:?}"));
+        }
         if let Some(succession) = &mut self.succession {
             succession.on_effect(node, self.now, &self.nodes[node].identity, &mut effect);
         }

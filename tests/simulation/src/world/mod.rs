@@ -171,6 +171,8 @@ pub(crate) struct World<S: Store> {
     agenda: Agenda<WorldEvent<S::Event>>,
     events: u64,
     trace: Vec<String>,
+    /// The trace has each event and effect of each candidate.
+    traces_turns: bool,
 }
 
 impl<S: Store> World<S> {
@@ -192,6 +194,7 @@ impl<S: Store> World<S> {
             agenda: Agenda::new(),
             events: 0,
             trace: Vec::new(),
+            traces_turns: scenario.traces_turns,
         }
     }
 

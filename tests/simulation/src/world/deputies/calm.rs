@@ -256,6 +256,8 @@ impl<S: Store> World<S> {
     fn leave_alone(&mut self, former: usize) {
         let others: Vec<usize> = (0..self.nodes.len()).filter(|node| *node != former).collect();
         for &node in &others {
+            // An earlier fault may still want to start it.
+            self.nodes[node].is_away = true;
             self.strike(node, MachineFault::Terminate { rest: FOR_GOOD });
         }
         self.run_for(NAMED_WITHIN, |world| others.iter().all(|node| world.nodes[*node].process.is_none()));

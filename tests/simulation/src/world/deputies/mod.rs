@@ -14,7 +14,7 @@ use std::time::Duration;
 use bellwether_core::election::etcd::{Call, EtcdEffect};
 use bellwether_core::election::{
     Effect, Event, HeartbeatKey, NamedDeputy, Notice, Peer, PublicState, RecordAnswer, RecordCall, RecordEffect,
-    RecordEvent, Settings,
+    RecordErrorKind, RecordEvent, Settings,
 };
 use bellwether_core::ids::MachineId;
 use bellwether_core::time::WallTime;
@@ -120,6 +120,12 @@ impl Deputies {
     }
 
     pub(super) fn on_event(&mut self, node: usize, event: Option<&Event>) {
+        // A write that loses a race is repeated, with or without a deputy.
+        if let Some(Event::Record(RecordEvent::Answered { result: Err(error), .. })) = event
+            && error.kind == RecordErrorKind::Conflict
+        {
+            self.members[node].sent.writes = self.members[node].sent.writes.saturating_sub(1);
+        }
         let Some(Event::Record(
             RecordEvent::Changed { record, .. }
             | RecordEvent::Answered {
