@@ -109,6 +109,16 @@ impl Election {
         self.group.come_back(&deputy)
     }
 
+    fn replaces_a_leader_that_was_lost_in_an_outage(&mut self) -> Result<()> {
+        let (lead, _) = self.leader_and_deputy()?;
+        self.store.set_frozen(true)?;
+        self.group.sidecar(&lead.name)?.kill9()?;
+        wait_until(Moment::now().after(OUTAGE));
+        self.store.set_frozen(false)?;
+        self.group.wait_for_next_term(&lead)?;
+        self.group.come_back(&lead.name)
+    }
+
     fn waits_for_the_lease_without_leader_and_deputy(&mut self) -> Result<()> {
         let (lead, deputy) = self.leader_and_deputy()?;
         self.group.sidecar(&lead.name)?.freeze()?;
@@ -127,6 +137,7 @@ async fn a_lost_leader_is_replaced(lock: Lock) -> Result<()> {
     election.replaces_a_frozen_leader()?;
     election.replaces_a_killed_leader()?;
     election.stops_without_deputy_and_store()?;
+    election.replaces_a_leader_that_was_lost_in_an_outage()?;
     election.waits_for_the_lease_without_leader_and_deputy()?;
     election.group.end().map(drop)
 }
@@ -145,6 +156,17 @@ async fn in_etcd_the_deputy_releases_the_lock_of_a_killed_leader() -> Result<()>
     let (mut election, _starts) = three_with_commands(Lock::Etcd).await?;
     election.replaces_a_killed_leader()?;
     election.group.end().map(drop)
+}
+
+#[tokio::test]
+async fn a_standby_that_names_another_machine_replaces_a_deputy_on_the_leaders() -> Result<()> {
+    let mut election = Election::on(Lock::Etcd, None).await?;
+    for (name, machine) in [("a", "rack-1"), ("b", "rack-1"), ("c", "rack-2")] {
+        election.join(name, |options| options.with(&["--machine", machine]))?;
+        election.group.elect("a")?;
+    }
+    let leader = &election.group.member("a")?.sidecar;
+    wait_for("c is the deputy", || Ok(deputy_of(leader)?.is_some_and(|deputy| deputy == "c")))
 }
 
 mod slow {
@@ -166,19 +188,37 @@ mod slow {
 
     on_each_store!(a_lost_leader_is_replaced, the_command_outlasts_deputies_and_outages);
 
-    #[tokio::test]
-    async fn in_a_full_etcd_the_leader_outlasts_its_deputy() -> Result<()> {
+    async fn three_in_a_full_etcd() -> Result<Election> {
         let etcd = EtcdOptions { quota_bytes: Some(4 << 20), ..EtcdOptions::fast() };
         let mut election = Election::in_store(LockStore::start(Lock::Etcd, etcd).await?, None);
         ["a", "b", "c"].into_iter().try_for_each(|name| election.join(name, |options| options))?;
-        let (lead, deputy) = election.leader_and_deputy()?;
+        election.leader_and_deputy()?;
         election.store.etcd()?.fill_up().await?;
+        Ok(election)
+    }
+
+    #[tokio::test]
+    async fn in_a_full_etcd_the_leader_outlasts_its_deputy() -> Result<()> {
+        let mut election = three_in_a_full_etcd().await?;
+        let (lead, deputy) = election.leader_and_deputy()?;
         election.group.sidecar(&deputy)?.kill9()?;
         wait_until(Moment::now().after(OUTAGE));
         election.group.has_led_since(&lead)?;
         election.store.etcd()?.make_room().await?;
         election.leader_and_deputy()?;
         election.group.has_led_since(&lead)
+    }
+
+    /// Nobody could claim the lock after a release.
+    #[tokio::test]
+    async fn in_a_full_etcd_the_deputy_does_not_release_for_a_paused_leader() -> Result<()> {
+        let mut election = three_in_a_full_etcd().await?;
+        let (lead, _) = election.leader_and_deputy()?;
+        election.group.sidecar(&lead.name)?.freeze()?;
+        wait_until(Moment::now().after(OUTAGE));
+        election.group.sidecar(&lead.name)?.thaw()?;
+        ensure!(election.group.wait_for_lead_since(Moment::now())?.term == lead.term, "the term has ended");
+        Ok(())
     }
 
     #[tokio::test]

@@ -1,7 +1,8 @@
-//! An election with a deputy. No lease ends during these tests, so each failover is the deputy's.
+//! An election with a deputy. Unless a test sets a lease, none ends during it, so each failover is the deputy's.
 
 mod events;
 mod port;
+mod postgres;
 mod random;
 
 use std::collections::BTreeMap;

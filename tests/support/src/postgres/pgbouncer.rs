@@ -39,7 +39,8 @@ impl PgBouncer {
         // With round robin, a client's next transaction gets another connection if there is one, as on a busy pooler.
         let settings = format!(
             "[databases]\n* = host={} port={}\n[pgbouncer]\nlisten_addr = {}\nlisten_port = {}\nunix_socket_dir =\n\
-             auth_type = scram-sha-256\nauth_file = users\npool_mode = {mode}\nserver_round_robin = 1\n",
+             auth_type = scram-sha-256\nauth_file = users\npool_mode = {mode}\nserver_round_robin = 1\n\
+             server_login_retry = 1\n",
             server.address.ip(),
             server.address.port(),
             address.ip(),
