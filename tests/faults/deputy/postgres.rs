@@ -101,14 +101,12 @@ mod slow {
         during_a_failover(Loss::Deputy).await
     }
 
-    /// A pooler passes no notifications on, and no renewal is due during this test.
     #[tokio::test]
     async fn behind_a_pooler_the_deputy_can_release_again_after_a_restart() -> Result<()> {
         let mut election = Election::on(Lock::Postgres, None).await?;
         let pooler = PgBouncer::start(election.store.postgres()?, PoolMode::Transaction)?;
         for name in ["a", "b"] {
-            let rare = ["--keepalive-interval", "5m"];
-            election.join(name, |options| with_value(options, "--postgres-url", &pooler.url()).with(&rare))?;
+            election.join(name, |options| with_value(options, "--postgres-url", &pooler.url()))?;
         }
         let (lead, deputy) = election.leader_and_deputy()?;
         election.store.kill()?;

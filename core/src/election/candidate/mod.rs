@@ -175,8 +175,6 @@ impl Candidate {
         heartbeat.advance(now, standing, sight, self.lock.out());
         self.lock.note_callers(now, |standby| heartbeat.is_called_by(standby));
         self.exchange(now);
-        // The reconnect window applies again to a leader that has become free, and it may have ended.
-        self.expire_right(now);
     }
 
     fn remember(&mut self) {

@@ -58,25 +58,17 @@ impl EtcdLock {
     ) {
         if self.is_superseded(candidate.as_ref().filter(|key| self.has_own_lease(key)).and_then(CandidateKey::writer)) {
             self.on_superseded();
-        } else if self.on_own_keys_read(header, lock.as_ref(), candidate)
-            && let Some(lease) = self.held_lease_mut()
-        {
-            // The window begins to apply again when the leader is free, and etcd has just shown the keys.
-            lease.reconnect_by = None;
+        } else {
+            self.on_own_keys_read(header, lock.as_ref(), candidate);
         }
         if !Protection::FreeWithoutLock.is_off() {
             self.on_lock_observed(now, header.revision, lock);
         }
     }
 
-    /// Reports which deputy one revision of both keys names. Returns whether the lock is held in it.
-    pub(super) fn on_own_keys_read(
-        &mut self,
-        header: Header,
-        lock: Option<&LockKey>,
-        key: Option<CandidateKey>,
-    ) -> bool {
-        let Some((token, _)) = self.appointing_term() else { return false };
+    /// Reports which deputy one revision of both keys names.
+    pub(super) fn on_own_keys_read(&mut self, header: Header, lock: Option<&LockKey>, key: Option<CandidateKey>) {
+        let Some((token, _)) = self.appointing_term() else { return };
         let is_held = lock.is_some_and(|lock| lock.create_revision == token && lock.lease.is_some());
         // A write that names a deputy can succeed until the version that it replaces is gone.
         let version = key.as_ref().map_or(header.revision, |key| key.mod_revision);
@@ -87,6 +79,5 @@ impl EtcdLock {
         if is_current {
             self.on_own_key_returned(key);
         }
-        is_held
     }
 }

@@ -193,6 +193,11 @@ impl EtcdLock {
     pub(super) fn set_directive(&mut self, now: ClockReading, directive: Directive) -> bool {
         let task = directive.task;
         let before = std::mem::replace(&mut self.link.directive, directive);
+        let is_freed = before.deputy.promised.is_some() && self.link.directive.deputy.promised.is_none();
+        if let Some(lease) = self.held_lease_mut().filter(|_| is_freed) {
+            // The window did not apply while a promise lasted. The next failure opens it again.
+            lease.reconnect_by = None;
+        }
         if task != before.task {
             match task {
                 LockTask::Regain => self.renew_by(now.boot),

@@ -161,7 +161,8 @@ impl RecordLock {
             }
             RecordWatch::Open { works: false, .. } => [self.read_at, self.poll_at(), None],
             RecordWatch::Open { works: true, .. } => {
-                [self.read_at, self.check_at(), self.handover_read_at().filter(|_| self.kind.is_lease())]
+                let check_at = self.check_at().into_iter().chain(self.old_row_read_at()).min();
+                [self.read_at, check_at, self.handover_read_at().filter(|_| self.kind.is_lease())]
             }
         };
         let barred = (self.is_barred && !self.kind.is_lease()).then(|| self.last_read.after(BARRED_READ_INTERVAL));
@@ -184,6 +185,12 @@ impl RecordLock {
         };
         let polls = !self.has_term() || lacks_answer || self.is_row_with_deputy();
         self.handover_read_at().or(polls.then(|| self.last_read.after(interval)))
+    }
+
+    /// A standby calls the leader only when it has seen the row written again, and a new watch can be silent too.
+    fn old_row_read_at(&self) -> Option<Instant> {
+        let is_awaited = self.is_row_with_deputy() && self.observed.is_old() && !self.has_term();
+        is_awaited.then(|| self.last_read.after(self.settings.timings.of_standby().keepalive_interval()))
     }
 
     fn is_row_with_deputy(&self) -> bool {

@@ -152,6 +152,21 @@ fn the_deputy_does_not_release_a_row_from_before_a_restart_of_postgres() {
 }
 
 #[test]
+fn behind_a_pooler_the_deputy_can_release_soon_after_a_restart_of_postgres() {
+    let mut stage = Stage::with_standbys(ROW, 1);
+    stage.replicas.iter_mut().for_each(|replica| replica.is_behind_pooler = true);
+    stage.stop_store();
+    stage.start_store();
+    stage.live(T);
+    stage.forget();
+    stage.live_until(K, |stage| stage.replicas[A].writes() > 0).expect("the leader renews");
+    stage.store.restart(stage.now());
+    stage.live(P / 2);
+    LOSE_MACHINE(&mut stage, A);
+    assert!(stage.live_until(P + P, |stage| stage.leader() == Some(B)).is_some());
+}
+
+#[test]
 fn with_a_blocked_port_the_leader_has_no_deputy_and_both_sides_say_so() {
     for store in STORES {
         let mut stage = Stage::new(store);

@@ -47,6 +47,8 @@ pub struct Replica {
     pub is_cut_off: bool,
     /// Nobody can connect to its heartbeat port.
     pub is_blocked: bool,
+    /// No watch reports anything to it.
+    pub is_behind_pooler: bool,
     /// Its work ends only when the test says so.
     pub has_slow_work: bool,
     reaches_store: bool,
@@ -168,6 +170,7 @@ impl Stage {
             is_frozen: false,
             is_cut_off: false,
             is_blocked: false,
+            is_behind_pooler: false,
             has_slow_work: false,
             reaches_store: true,
             effects: Vec::new(),
@@ -301,6 +304,7 @@ impl Stage {
                     answer =
                         self.store.carry_out_etcd(now, (it.settings.identity.clone(), open), effect).map(Event::Etcd);
                 }
+                Effect::Record(RecordEffect::Watch { .. }) if it.is_behind_pooler => {}
                 Effect::Record(effect) => answer = self.store.carry_out_record(now, open, effect).map(Event::Record),
                 Effect::Heartbeat(effect) => self.carry_out(replica, effect),
                 Effect::SettleAnswers(id) => answer = Some(Event::AnswersSettled { id }),
