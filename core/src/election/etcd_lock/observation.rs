@@ -91,7 +91,7 @@ impl EtcdLock {
             // The watch has missed a change.
             self.watches.close(Watched::Lock, &mut self.out);
         }
-        self.reads.on_read(is_known && is_same, now.boot.after(self.standby_timings().lease_ttl()));
+        self.reads.on_read(is_known && is_same, now.boot.after(self.settings.timings.of_standby().lease_ttl()));
     }
 
     pub(super) fn on_lock_read(&mut self, now: ClockReading, header: Header, lock: Option<LockKey>) {

@@ -161,7 +161,7 @@ impl RecordLock {
             }
             RecordWatch::Open { works: false, .. } => [self.read_at, self.poll_at(), None],
             RecordWatch::Open { works: true, .. } => {
-                let check_at = self.check_at().into_iter().chain(self.old_row_read_at()).min();
+                let check_at = self.check_at().into_iter().chain(self.missed_term_read_at()).min();
                 [self.read_at, check_at, self.handover_read_at().filter(|_| self.kind.is_lease())]
             }
         };
@@ -187,10 +187,11 @@ impl RecordLock {
         self.handover_read_at().or(polls.then(|| self.last_read.after(interval)))
     }
 
-    /// A standby calls the leader only when it has seen the row written again, and a new watch can be silent too.
-    fn old_row_read_at(&self) -> Option<Instant> {
-        let is_awaited = self.is_row_with_deputy() && self.observed.is_old() && !self.has_term();
-        is_awaited.then(|| self.last_read.after(self.settings.timings.of_standby().keepalive_interval()))
+    /// A leader may need this standby as its deputy, so a silent watch must not hide a new term. Each renewal of a row
+    /// causes a read, so this one is due only when a renewal is missing.
+    fn missed_term_read_at(&self) -> Option<Instant> {
+        let renewal = self.settings.timings.keepalive_interval() + self.attempt_timeout();
+        (self.is_row_with_deputy() && !self.has_term()).then(|| self.last_read.after(renewal))
     }
 
     fn is_row_with_deputy(&self) -> bool {
@@ -198,12 +199,12 @@ impl RecordLock {
     }
 
     /// When to read once, to find out whether the holder has stopped renewing or the watch has stopped reporting. A
-    /// listed standby does so when one renewal is missing, and so does one that a leader may need as the deputy of a row.
-    /// All others wait until the lock has expired, and need no read if they claim it.
+    /// listed standby does so when one renewal is missing. All others wait until the lock has expired, and need no read
+    /// if they claim it.
     fn check_at(&self) -> Option<Instant> {
         self.observed.holder().filter(|_| !self.is_held())?;
         let renewal = self.settings.timings.keepalive_interval() + self.attempt_timeout();
-        let overdue = (self.is_listed() || self.is_row_with_deputy()).then(|| self.observed.since().after(renewal));
+        let overdue = self.is_listed().then(|| self.observed.since().after(renewal));
         let expired = self.observed.free_from().filter(|_| !self.wants_to_claim());
         overdue.into_iter().chain(expired).filter(|at| self.last_read < *at).min()
     }

@@ -43,6 +43,10 @@ impl EtcdWorld {
         let before = self.store.requests.clone();
         let span = if self.has_deputies() { REST_MIN } else { timings.lease_ttl().max(REST_MIN) };
         self.run_until(self.now + nanos(span));
+        if let Some(leader) = self.leader().filter(|_| self.has_deputies()) {
+            // An observer with a silent watch learns of the leader from its next read.
+            self.run_for(timings.lease_ttl(), |world| observers_name_the_leader(&world.nodes, leader).is_ok());
+        }
         self.someone_leads();
         if self.broken.is_some() {
             return;

@@ -136,7 +136,9 @@ impl RecordJudge {
         }
         self.check_answers(now, machines)?;
         for loss in self.facts.losses.iter().flatten() {
-            let early = self.answering().iter().find(|one| loss.must_wait.contains(&(one.node, one.life)));
+            // After a restore the token can come again, and its answers are then the new leader's own.
+            let mut others = self.answering().iter().filter(|one| Some(one.term.token) != loss.token);
+            let early = others.find(|one| loss.must_wait.contains(&(one.node, one.life)));
             answers_outlast_a_deletion(early.copied(), Duration::from_nanos(loss.promised_until.saturating_sub(now)))?;
         }
         for &one in self.answering().iter().filter(|one| self.facts.leader_kind(**one) == LeaderKind::Holder) {

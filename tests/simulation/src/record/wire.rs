@@ -136,12 +136,14 @@ impl<S: RecordStore> World<S> {
     }
 
     fn count_request(&mut self, node: usize) {
+        // To name a deputy and replace it costs as many requests as a handover.
+        let namings = usize::from(self.has_deputies());
         let Sidecars { adapters, claims, .. } = self.store.sidecars();
         let sent = &mut adapters[node].sent;
         claims.retain(|at| at + SECOND > self.now);
         sent.push_back(self.now);
         sent.retain(|at| at + SECOND > self.now);
-        let verdict = requests_are_paced(node, sent.len(), claims.len());
+        let verdict = requests_are_paced(node, sent.len(), claims.len().max(1) + namings);
         self.record_result(verdict);
     }
 

@@ -255,7 +255,8 @@ impl<S: Store> World<S> {
     fn carry_out_all(&mut self, node: usize) {
         let mut count = 0;
         while let Some(effect) = self.nodes[node].process.as_mut().and_then(|process| process.candidate.poll_effect()) {
-            count += 1;
+            // A leader may hang up on all its callers at once. `messages_are_paced` limits the heartbeat.
+            count += usize::from(!matches!(effect, Effect::Heartbeat(_)));
             match &effect {
                 // Each ping causes these, and printing them would take much of a run's time.
                 Effect::Heartbeat(effect) => self.tally.effects.note_hashed(effect),

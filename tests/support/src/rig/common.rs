@@ -66,6 +66,9 @@ pub(super) fn of_sidecar<S: Scenario>(
 ) -> Fault<S> {
     Fault::new(name, (Area::Sidecar, lasts, leaderless), means, move |rig: &mut Rig<S>| {
         let free: Vec<_> = (0..rig.candidates.len()).filter(|place| rig.is_free(*place)).collect();
+        if free.is_empty() {
+            return rig.miss("other faults have hit all sidecars");
+        }
         let (any, prefers_leader) = (rig.random.one_of(&free), rig.random.below(4) > 0);
         let place = rig.leader().filter(|leader| prefers_leader && free.contains(leader)).unwrap_or(any);
         rig.hit(place);

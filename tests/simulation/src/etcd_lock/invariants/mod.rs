@@ -53,6 +53,8 @@ pub(crate) struct EtcdFacts {
     reported_end: Vec<Option<Revision>>,
     /// When the store was wiped last.
     wiped_at: Option<u64>,
+    /// The term that held the lock then. A restore can bring back a deputy that its leader has dismissed.
+    wiped_term: Option<Revision>,
     vetoes: Option<vetoes::StandingVetoes>,
     overlap_since: Option<u64>,
     pub(crate) longest_overlap: Duration,
@@ -94,6 +96,7 @@ impl EtcdJudge {
             exposed: deletions::ExposedTerms::new(candidates),
             reported_end: vec![None; candidates],
             wiped_at: None,
+            wiped_term: None,
             vetoes: None,
             overlap_since: None,
             longest_overlap: Duration::ZERO,
@@ -220,6 +223,9 @@ impl EtcdJudge {
                 resign_deletes_only_own_key(node, self.facts.leases.get(lease).copied(), call)?;
                 self.facts.excused_leases.extend(self.has_twin(node).then_some(*lease));
             }
+            Call::ReleaseFor { token, .. } => {
+                self.facts.excused_tokens.extend(self.facts.wiped_term.filter(|wiped| wiped == token));
+            }
             Call::Probe
             | Call::Observe { .. }
             | Call::Register { .. }
@@ -234,7 +240,6 @@ impl EtcdJudge {
             | Call::Find { .. }
             | Call::Appoint { .. }
             | Call::ReadLeader(_)
-            | Call::ReleaseFor { .. }
             | Call::MarkReset { .. }
             | Call::Hold { .. }
             | Call::DeleteHeld(_)
@@ -265,6 +270,7 @@ impl EtcdJudge {
     /// The store begins a new history, without the keys of the old one.
     pub(crate) fn record_store_wipe(&mut self, now: u64) {
         self.facts.wiped_at = Some(now);
+        self.facts.wiped_term = self.facts.lock.as_ref().map(|lock| lock.create_revision);
         self.facts.vetoes = None;
         self.history_begins();
         self.facts.exposed.forget_terms();

@@ -259,7 +259,7 @@ impl<S: Store> World<S> {
         self.nodes.iter().any(|it| self.nodes.iter().filter(|other| other.identity == it.identity).count() > 1)
     }
 
-    pub(super) fn leader(&self) -> Option<usize> {
+    pub(crate) fn leader(&self) -> Option<usize> {
         self.nodes.iter().position(|node| node.answers(self.now).is_some())
     }
 
@@ -313,7 +313,7 @@ impl<S: Store> World<S> {
     }
 
     /// Plays until `is_done`, but no longer than `most`.
-    pub(super) fn run_for(&mut self, most: Duration, is_done: impl Fn(&Self) -> bool) {
+    pub(crate) fn run_for(&mut self, most: Duration, is_done: impl Fn(&Self) -> bool) {
         let end = self.now + nanos(most);
         while self.now < end && self.broken.is_none() && !is_done(self) {
             self.run_until(self.now + nanos(STEP));
