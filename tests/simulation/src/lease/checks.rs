@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bellwether_core::timings::LEASE_TTL_DEFAULT;
+
 use super::LeaseWorld;
 use crate::clock::nanos;
 use crate::world::{InvariantResult, broken};
@@ -75,7 +77,8 @@ impl LeaseWorld {
                 let since = *self.store.progress.overlaps.entry((client, sidecar)).or_insert(self.now);
                 let lasts = Duration::from_nanos(self.now - since);
                 self.tally.overlap = self.tally.overlap.max(lasts);
-                let most = overlap_most(self.now, self.store.sidecars.judge.facts.taken_away_at);
+                let lease = self.nodes[sidecar].timings.lease_ttl();
+                let most = overlap_most(self.now, self.store.sidecars.judge.facts.taken_away_at, lease);
                 self.record_result(a_client_overlaps_for_a_bounded_time(client, sidecar, lasts, most));
             }
         }
@@ -106,8 +109,9 @@ fn the_election_goes_on(without_leader: Duration, most: Duration) -> InvariantRe
 }
 
 /// How long a client-go program and a sidecar may lead at the same time. This is longer after the lock was taken away.
-fn overlap_most(now: u64, taken_away_at: Option<u64>) -> Duration {
-    let recently = taken_away_at.is_some_and(|at| now - at < nanos(Duration::from_secs(40)));
+fn overlap_most(now: u64, taken_away_at: Option<u64>, sidecars_lease: Duration) -> Duration {
+    let lease = sidecars_lease.max(LEASE_TTL_DEFAULT);
+    let recently = taken_away_at.is_some_and(|at| now - at < nanos(lease + Duration::from_secs(25)));
     // The answer to an earlier renewal may come 10 s later. The rest is for clocks.
-    Duration::from_millis(if recently { 22_500 } else { 7_500 })
+    Duration::from_millis(7_500) + if recently { lease } else { Duration::ZERO }
 }

@@ -79,6 +79,7 @@ impl EtcdWorld {
         self.store.store_is_away = false;
         self.store.epoch += 1;
         let backup = self.store.backup.as_ref().filter(|_| with != RestoreSource::Nothing);
+        self.store.judge.record_restore();
         // A backup of the current term has the current lock key, and all later keys get later revisions. For the judge
         // the history continues.
         if with != RestoreSource::BackupWithCurrentLock {

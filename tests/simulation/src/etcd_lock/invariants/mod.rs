@@ -53,8 +53,8 @@ pub(crate) struct EtcdFacts {
     reported_end: Vec<Option<Revision>>,
     /// When the store was wiped last.
     wiped_at: Option<u64>,
-    /// The term that held the lock then. A restore can bring back a deputy that its leader has dismissed.
-    wiped_term: Option<Revision>,
+    /// The term that held the lock at the last restore. That can bring back a deputy that its leader has dismissed.
+    restored_term: Option<Revision>,
     vetoes: Option<vetoes::StandingVetoes>,
     overlap_since: Option<u64>,
     pub(crate) longest_overlap: Duration,
@@ -96,7 +96,7 @@ impl EtcdJudge {
             exposed: deletions::ExposedTerms::new(candidates),
             reported_end: vec![None; candidates],
             wiped_at: None,
-            wiped_term: None,
+            restored_term: None,
             vetoes: None,
             overlap_since: None,
             longest_overlap: Duration::ZERO,
@@ -224,7 +224,7 @@ impl EtcdJudge {
                 self.facts.excused_leases.extend(self.has_twin(node).then_some(*lease));
             }
             Call::ReleaseFor { token, .. } => {
-                self.facts.excused_tokens.extend(self.facts.wiped_term.filter(|wiped| wiped == token));
+                self.facts.excused_tokens.extend(self.facts.restored_term.filter(|restored| restored == token));
             }
             Call::Probe
             | Call::Observe { .. }
@@ -267,10 +267,13 @@ impl EtcdJudge {
         }
     }
 
+    pub(crate) fn record_restore(&mut self) {
+        self.facts.restored_term = self.facts.lock.as_ref().map(|lock| lock.create_revision);
+    }
+
     /// The store begins a new history, without the keys of the old one.
     pub(crate) fn record_store_wipe(&mut self, now: u64) {
         self.facts.wiped_at = Some(now);
-        self.facts.wiped_term = self.facts.lock.as_ref().map(|lock| lock.create_revision);
         self.facts.vetoes = None;
         self.history_begins();
         self.facts.exposed.forget_terms();

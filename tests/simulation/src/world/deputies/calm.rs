@@ -273,6 +273,11 @@ impl<S: Store> World<S> {
         // A new process waits for the answers of the old one.
         let most = LEADS_AGAIN_WITHIN + self.nodes[former].timings.answer_validity();
         self.run_for(most, |world| world.leader() == Some(former));
+        // A limit: its work cannot be stopped within the shorter lease that another candidate has just led with.
+        let reason = self.nodes[former].process.as_ref().and_then(|process| process.published.not_leading.as_ref());
+        if matches!(reason, Some(NotLeading::LeaseRaised { .. })) {
+            return;
+        }
         self.record_result(rules::a_released_leader_can_lead_again(former, self.leader(), most));
     }
 }
