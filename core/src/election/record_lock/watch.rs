@@ -161,7 +161,8 @@ impl RecordLock {
             }
             RecordWatch::Open { works: false, .. } => [self.read_at, self.poll_at(), None],
             RecordWatch::Open { works: true, .. } => {
-                let check_at = self.check_at().into_iter().chain(self.missed_term_read_at()).min();
+                let checks = [self.check_at(), self.missed_term_read_at(), self.fitness_read_at()];
+                let check_at = checks.into_iter().flatten().min();
                 [self.read_at, check_at, self.handover_read_at().filter(|_| self.kind.is_lease())]
             }
         };
@@ -192,6 +193,12 @@ impl RecordLock {
     fn missed_term_read_at(&self) -> Option<Instant> {
         let renewal = self.settings.timings.keepalive_interval() + self.attempt_timeout();
         (self.is_row_with_deputy() && !self.has_term()).then(|| self.last_read.after(renewal))
+    }
+
+    /// Only an answer shows that the store has stopped refusing this standby. Until then it is an unfit deputy.
+    fn fitness_read_at(&self) -> Option<Instant> {
+        let is_unfit = self.is_silent && self.settings.peer().is_some() && !self.has_term();
+        is_unfit.then(|| self.last_read.after(READ_INTERVAL))
     }
 
     fn is_row_with_deputy(&self) -> bool {
