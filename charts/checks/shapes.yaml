@@ -101,7 +101,9 @@
 - [1.36/deputy, '^ +- --failover-time=3s$|value: "5m"$', 4]
 - [1.36/deputy, 'name: BELLWETHER_FAILOVER_TIME$', 2]
 - [1.36/deputy, '^ +- --heartbeat-port=\[::\]:4043$|containerPort: 4043$|fieldPath: status.podIP', 3]
-- [1.36/deputy, 'fieldPath: spec.nodeName|topologyKey: kubernetes.io/hostname', 2]
+- [1.36/deputy, 'fieldPath: spec.nodeName', 1]
+# The spread of all pods, and the anti-affinity that a deputy adds.
+- [1.36/deputy, 'topologyKey: kubernetes.io/hostname', 2]
 # The chart's own NetworkPolicy allows the heartbeat in both directions, and the other one only in the direction that the values name.
 - [1.36/deputy, ' port: 4043', 3]
 - [1.36/deputy, 'policyTypes: \[Ingress\]$', 1]

@@ -32,7 +32,6 @@ mod variables;
 
 use std::ffi::OsString;
 use std::future::Future;
-use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -96,16 +95,12 @@ enum Command {
     Guard(GuardFlags),
 }
 
-/// How long a sidecar that exits waits for the reader of its log. Its next process must be able to start.
-const LAST_LINES_WAIT: Duration = Duration::from_secs(2);
-
 /// Runs the command that the arguments name.
 #[must_use]
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
     let arguments = with_subcommand(arguments.into_iter().collect());
     let exit = run_subcommand(&arguments);
-    let is_sidecar = arguments.get(1).is_some_and(|name| name == "run" || name == "exec");
-    wait_for_readers(if is_sidecar { LAST_LINES_WAIT } else { Duration::MAX });
+    wait_for_readers();
     exit
 }
 

@@ -15,7 +15,7 @@ use thiserror::Error;
 use super::exit::Exit;
 use crate::input::HumanDuration;
 use crate::signals::{Signals, restore_default_sigchld};
-use crate::telemetry::logs;
+use crate::telemetry::{logs, outlet};
 use crate::work::{self, Supervised, WorkError};
 
 /// Why this machine cannot ask whether to start.
@@ -60,6 +60,7 @@ pub(super) fn prepare() -> Result<Signals, StartError> {
 pub(super) fn finish<R>(ended: Supervised<R>, exit_of: impl FnOnce(R) -> Exit) -> Exit {
     let exit = exit_of(ended.result);
     if ended.is_interrupted && exit == Exit::of_signal(SIGINT) && std::process::id() != 1 {
+        outlet::wait_for_readers();
         emulate_default_handler(SIGINT).ok();
     }
     exit

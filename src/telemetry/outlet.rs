@@ -1,7 +1,7 @@
 //! stdout and stderr of a process that holds a lock. A reader that stops reading must not stop the renewals, so a line
 //! that finds the pipe full waits in a backlog. A thread exists only while there is one.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 use std::os::fd::{AsFd as _, BorrowedFd};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,6 +15,8 @@ use crate::signals::block_sigcont;
 
 /// About a thousand lines of the log. Later lines are counted, and dropped.
 const BACKLOG_BYTES_MAX: usize = 256 << 10;
+/// How long a process that exits waits for a reader. No signal ends it meanwhile, and its next run may be waiting.
+const LAST_LINES_WAIT: Duration = Duration::from_secs(5);
 
 /// The process's stdout.
 pub static STDOUT: Outlet = Outlet::new(Stream::Stdout);
@@ -57,7 +59,12 @@ impl Outlet {
     /// Writes whole lines now, or later if the reader is behind.
     pub fn send(&'static self, lines: &[u8]) {
         let mut backlog = self.backlog();
-        let rest = if backlog.has_thread { lines } else { self.write_while_ready(lines, PollTimeout::ZERO) };
+        // A terminal is ready while it has any room, so a write to it can still block.
+        let rest = if backlog.has_thread || self.is_terminal() {
+            lines
+        } else {
+            self.write_while_ready(lines, PollTimeout::ZERO)
+        };
         if rest.is_empty() {
             return;
         }
@@ -68,6 +75,13 @@ impl Outlet {
         }
         // If no thread can be started, the next line tries again.
         backlog.has_thread = backlog.has_thread || thread::Builder::new().spawn(|| self.write_backlog()).is_ok();
+    }
+
+    fn is_terminal(&self) -> bool {
+        match self.stream {
+            Stream::Stdout => io::stdout().is_terminal(),
+            Stream::Stderr => io::stderr().is_terminal(),
+        }
     }
 
     fn write_while_ready<'a>(&self, text: &'a [u8], patience: PollTimeout) -> &'a [u8] {
@@ -97,15 +111,15 @@ impl Outlet {
         }
     }
 
-    fn wait_until_written(&self, most: Duration) {
-        drop(self.emptied.wait_timeout_while(self.backlog(), most, |backlog| backlog.has_thread));
+    fn wait_until_written(&self) {
+        drop(self.emptied.wait_timeout_while(self.backlog(), LAST_LINES_WAIT, |backlog| backlog.has_thread));
     }
 }
 
-/// Before the process exits: waits for the reader of each stream, but at most this long.
-pub fn wait_for_readers(most: Duration) {
-    STDOUT.wait_until_written(most);
-    STDERR.wait_until_written(most);
+/// Before the process exits: gives the reader of each stream time for the last lines.
+pub fn wait_for_readers() {
+    STDOUT.wait_until_written();
+    STDERR.wait_until_written();
 }
 
 /// Returns what has not fitted. A pipe that is ready takes `PIPE_BUF` bytes at once. `O_NONBLOCK` cannot be used, because

@@ -77,6 +77,18 @@ fn a_reader_that_has_stopped_blocks_neither_the_leader_nor_its_exit() -> Result<
 }
 
 #[test]
+fn a_terminal_that_nobody_reads_does_not_block_the_leader() -> Result<()> {
+    let (folder, terminal) = (TempDir::new()?, nix::pty::openpty(None, None)?);
+    let mut leader = start_leader_writing_to(&nix::unistd::ttyname(&terminal.slave)?, folder.path())?;
+    // Each signal causes a line, and a terminal holds about two hundred.
+    for _ in 0..600 {
+        leader.signal(Signal::SIGHUP)?;
+        assert_eq!(leader.leader()?.0, 200);
+    }
+    Ok(())
+}
+
+#[test]
 fn a_reader_that_goes_on_gets_the_lines_that_have_waited() -> Result<()> {
     let folder = TempDir::new()?;
     let mut pipe = full_pipe(&folder.path().join("pipe"))?;
