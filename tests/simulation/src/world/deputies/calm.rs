@@ -82,8 +82,7 @@ impl<S: Store> World<S> {
 
     /// The leader and its timings, if it wants a deputy and can have one.
     fn leader_with_port(&self) -> Option<(usize, PromiseTimings)> {
-        let is_blocked = self.deputies.as_ref()?.wires.firewall.is_some();
-        let leader = self.leader().filter(|_| self.broken.is_none() && !is_blocked)?;
+        let leader = self.leader().filter(|_| self.broken.is_none() && !self.are_ports_blocked())?;
         Some((leader, self.nodes[leader].timings.promise()?))
     }
 
@@ -125,7 +124,7 @@ impl<S: Store> World<S> {
 
     fn count_requests_at_rest(&mut self) {
         let Some(leader) = self.leader().filter(|_| !self.has_twins()) else { return };
-        let span = if self.deputies().wires.firewall.is_some() { BLOCKED_REST } else { REST };
+        let span = if self.are_ports_blocked() { BLOCKED_REST } else { REST };
         // A late result of a fault, such as the move of a lease, can fall into the first span. A lasting cost is in both.
         let verdict = self.count_requests(leader, span).or_else(|_| self.count_requests(leader, span));
         self.record_result(verdict);

@@ -192,6 +192,10 @@ impl<S: Store> World<S> {
         self.deputies.is_some()
     }
 
+    pub(super) fn are_ports_blocked(&self) -> bool {
+        self.deputies.as_ref().is_some_and(|deputies| deputies.wires.firewall.is_some())
+    }
+
     fn deputies(&mut self) -> &mut Deputies {
         self.deputies.as_mut().expect("the profile is `deputies`")
     }
