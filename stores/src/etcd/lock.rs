@@ -3,6 +3,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -16,7 +17,7 @@ use super::keep_alive::KeepAliveRequest;
 use super::keys::ElectionKeys;
 use super::{EtcdConfig, calls, credentials, keep_alive, watch};
 use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
-use crate::election::etcd::{CallError, CallErrorKind, EtcdEffect, EtcdEvent, Request, WatchTarget};
+use crate::election::etcd::{Call, CallError, CallErrorKind, EtcdEffect, EtcdEvent, Request, WatchTarget};
 use crate::election::{Effect, Event};
 use crate::ids::{EndpointId, Identity, LeaseId, Revision, StreamId, WatchId};
 use crate::lock_key::LockKeyName;
@@ -46,6 +47,8 @@ pub struct Etcd {
     inbox: mpsc::Receiver<TaskReport>,
     /// Events that were created without a task.
     ready: VecDeque<EtcdEvent>,
+    /// This process can become a deputy, and etcd has not said yet whether it may release.
+    must_check_rights: Arc<AtomicBool>,
 }
 
 struct StreamHandle {
@@ -100,6 +103,7 @@ impl Etcd {
             reports,
             inbox,
             ready: VecDeque::new(),
+            must_check_rights: Arc::new(timings.promise().is_some().into()),
         })
     }
 
@@ -123,9 +127,14 @@ impl Etcd {
         }
         self.requests_in_flight += 1;
         let (endpoint, keys, reports) = (self.endpoint(request.endpoint), self.keys.clone(), self.reports.clone());
+        let must_check_rights = self.must_check_rights.clone();
         self.tasks.spawn(async move {
             let result = calls::execute(&endpoint, &keys, &request).await;
+            let is_in_line = matches!(request.call, Call::Register { .. }) && result.is_ok();
             report(&reports, EtcdEvent::Answered { id: request.id, result }).await;
+            if is_in_line {
+                Box::pin(calls::check_right_to_release(&endpoint, &keys, &must_check_rights)).await;
+            }
         });
     }
 

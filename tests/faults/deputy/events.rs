@@ -170,6 +170,9 @@ async fn a_standby_that_names_another_machine_replaces_a_deputy_on_the_leaders()
 }
 
 mod slow {
+    use etcd_client::Permission;
+    use support::etcd::security::LOCK_KEY;
+
     use super::*;
 
     macro_rules! on_each_store {
@@ -218,6 +221,28 @@ mod slow {
         wait_until(Moment::now().after(OUTAGE));
         election.group.sidecar(&lead.name)?.thaw()?;
         ensure!(election.group.wait_for_lead_since(Moment::now())?.term == lead.term, "the term has ended");
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn a_standby_warns_if_its_role_in_etcd_could_not_release() -> Result<()> {
+        let mut election = Election::on(Lock::Etcd, None).await?;
+        let etcd = election.store.etcd_mut()?;
+        etcd.add_user("a", "secret", LOCK_KEY).await?;
+        etcd.add_user("b", "secret", &format!("{LOCK_KEY}/candidates/b")).await?;
+        for permission in [Permission::read_write(LOCK_KEY), Permission::read(LOCK_KEY).with_prefix()] {
+            etcd.any_client().await?.role_grant_permission("b", permission).await?;
+        }
+        etcd.enable_auth().await?;
+        for name in ["a", "b"] {
+            let user = ["--etcd-user", name];
+            election.join(name, |options| options.with(&user).with_env("BELLWETHER_ETCD_PASSWORD", "secret"))?;
+            election.group.wait_for_lead_since(Moment::now())?;
+        }
+        election.group.wait_for_log("b", "may not write all keys below")?;
+        election.leader_and_deputy()?;
+        let log = election.group.sidecar("a")?.log();
+        ensure!(!log.iter().any(|line| line.contains("may not write")), "{log:#?}");
         Ok(())
     }
 

@@ -1,13 +1,18 @@
 //! The calls that name a deputy, and its release.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp};
 
 use super::txn::{created_at, gone, has_lease, lock_and_candidate};
 use crate::election::etcd::{Answer, Body, CallError, CallErrorKind, CandidateRecord, WatchTarget};
+use crate::etcd::endpoint::{Endpoint, Session};
 use crate::etcd::error::from_client_error;
 use crate::etcd::held::HeldOps;
 use crate::etcd::keys::{ElectionKeys, candidate_record_json, header};
+use crate::etcd::pool::CALL_TIMEOUT;
 use crate::ids::{Identity, LeaseId, Revision};
+use crate::input::shell_word;
 
 /// The term holds the lock, and its leader's key has this version. So of a dismissal and a release only one succeeds.
 fn is_unchanged(keys: &ElectionKeys, leader: &str, lease: LeaseId, [token, version]: [Revision; 2]) -> Vec<Compare> {
@@ -58,4 +63,27 @@ pub(super) async fn release_for(
         Txn::new().and_then([TxnOp::txn(release)]).or_else([TxnOp::put(leader.as_str(), "", None)])
     };
     gone(&keys.held.write(&mut client, txn).await?)
+}
+
+/// Warns if this user could not delete a leader's candidate key. Otherwise only a failed release would show that.
+/// etcd checks the permissions of both branches of a transaction, so nothing is deleted.
+pub(in crate::etcd) async fn check_right_to_release(endpoint: &Endpoint, keys: &ElectionKeys, is_due: &AtomicBool) {
+    if !is_due.swap(false, Ordering::Relaxed) {
+        return;
+    }
+    let prefix = &keys.candidates_prefix();
+    let ask = |session: Session| async move {
+        let txn = Txn::new().or_else([TxnOp::delete(prefix.as_str(), None)]);
+        session.client().await?.txn(txn).await.map_err(|error| from_client_error(&error))
+    };
+    match endpoint.call(CALL_TIMEOUT, ask).await {
+        Ok(_) => {}
+        Err(error) if error.kind == CallErrorKind::PermissionDenied => tracing::warn!(
+            "--failover-time: this replica may not write all keys below {prefix}. As the deputy it must delete the \
+             leader's key there, or a lost leader costs the whole lease. Grant that to its role: etcdctl role \
+             grant-permission ROLE readwrite --prefix=true {}",
+            shell_word(prefix)
+        ),
+        Err(_) => is_due.store(true, Ordering::Relaxed),
+    }
 }

@@ -9,6 +9,7 @@ mod txn;
 
 use etcd_client::{Txn, TxnOp};
 
+pub(super) use self::deputy::check_right_to_release;
 use self::deputy::{appoint, release_for};
 use self::leases::{grant, revoke};
 use self::line::{amend, register};
