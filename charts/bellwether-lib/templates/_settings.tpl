@@ -282,7 +282,7 @@ several values, or a value with the cluster.
 {{- end -}}
 {{- range $config.sidecar.extraEnv -}}
   {{- if has .name $own -}}
-    {{- $faults = append $faults (printf "sidecar.extraEnv sets %s, which the chart sets itself: remove it, and use the value of the chart for this setting" .name) -}}
+    {{- $faults = append $faults (printf "sidecar.extraEnv sets %s, which the chart sets itself: remove it. Most such settings have a value in the chart" .name) -}}
   {{- end -}}
 {{- end -}}
 {{- toYaml $faults -}}

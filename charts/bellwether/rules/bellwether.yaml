@@ -49,19 +49,20 @@ groups:
           runbook_url: docs/runbooks/BellwetherNoLeader.md
 
       # The lock is held, but no scraped sidecar leads. Either Prometheus cannot scrape the leader, or another program than a sidecar
-      # holds the lock, or the holder's renewals are not confirmed.
+      # holds the lock, or the holder's renewals are not confirmed, or it was lost before its first scrape. The wait is shorter than the
+      # usual lease with a deputy, because BellwetherNoLeader cannot see that last case.
       - alert: BellwetherLeaderUnseen
         expr: |
           max by (namespace, election) (bellwether_leading{election!=""}) == 0
           and on (namespace, election)
           max by (namespace, election) (bellwether_term{election!=""}) > 0
-        for: 5m
+        for: 3m
         labels:
           severity: warning
         annotations:
           summary: No scraped sidecar of {{ $labels.namespace }}/{{ $labels.election }} is the leader.
           description: >-
-            For five minutes the sidecars of {{ $labels.namespace }}/{{ $labels.election }} have known a leader
+            For three minutes the sidecars of {{ $labels.namespace }}/{{ $labels.election }} have known a leader
             (term {{ range printf "max(bellwether_term{namespace=%q,election=%q})" $labels.namespace $labels.election | query }}
             {{- printf "%.0f" .Value }}{{ end }}), but no scraped sidecar leads. Either Prometheus cannot scrape the leader, or the
             holder of the lock does not lead.

@@ -7,6 +7,7 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::etcd::{Alarms, CallErrorKind, Operation, WatchTarget};
 use super::heartbeat::Dismissal;
+use super::not_leading::NotLeading;
 use super::reason::Reason;
 use super::record::RecordError;
 use super::succession::HandoverRefusal;
@@ -103,7 +104,9 @@ pub enum Notice {
         /// For how long it still counts.
         remaining: Duration,
     },
-    /// The leader has no deputy, and this standby has failed to connect to it again and again.
+    /// The record keeps this candidate from claiming the lock, also when it is free.
+    ClaimHindered(NotLeading),
+    /// This standby has failed to connect to the leader again and again.
     HeartbeatFailed {
         /// The leader's heartbeat port.
         address: Arc<str>,

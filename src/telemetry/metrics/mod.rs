@@ -207,6 +207,7 @@ impl Metrics {
             | Notice::LeaderWithoutHeartbeat(_)
             | Notice::LeaseNotRaisedYet { .. }
             | Notice::LeaseNotLoweredYet { .. }
+            | Notice::ClaimHindered(_)
             | Notice::HeartbeatFailed { .. }
             | Notice::HandingOver(_)
             | Notice::NotHandingOver { .. }

@@ -64,12 +64,14 @@ pub(super) fn long_lease(lease: Duration, remaining: Duration) {
     );
 }
 
-pub(super) fn unreachable(address: &str, why: &str) {
+pub(super) fn unreachable(address: &str, why: &str, lease_ttl: Duration) {
     warn!(
         address = %printable(address),
         error = why,
-        "the leader has no deputy, and this standby cannot reach its heartbeat port; check the leader's --advertise, and \
-         firewalls and network policies between the replicas"
+        "the lock has a leader, but this standby cannot reach its heartbeat port. If it is lost and no deputy releases its \
+         lock, nobody leads for up to {}. If it runs, check its --advertise, and firewalls and network policies between \
+         the replicas",
+        HumanDuration(lease_ttl)
     );
 }
 

@@ -162,7 +162,10 @@ impl Reporter {
             Notice::LeaderWithoutHeartbeat(leader) => deputy::not_wanted(leader),
             Notice::LeaseNotRaisedYet { lease, remaining } => deputy::short_lease(*lease, *remaining, self.lease_ttl),
             Notice::LeaseNotLoweredYet { lease, remaining } => deputy::long_lease(*lease, *remaining),
-            Notice::HeartbeatFailed { address, why } => deputy::unreachable(address, why),
+            Notice::ClaimHindered(why) => {
+                warn!("this candidate does not claim the lock: {}", printable(&why.sentence()))
+            }
+            Notice::HeartbeatFailed { address, why } => deputy::unreachable(address, why, self.lease_ttl),
             Notice::ReleasingForLeader(leader) => deputy::releasing(leader),
             Notice::EtcdFailed { endpoint, operation, kind, message } => {
                 self.etcd_failed(*endpoint, *operation, *kind, message, now.boot);

@@ -1,7 +1,7 @@
 rule_files: [../bellwether.yaml]
 evaluation_interval: 30s
 tests:
-  - name: it fires when the known leader has not been scraped for five minutes
+  - name: it fires when the known leader has not been scraped for three minutes
     interval: 30s
     input_series:
       - series: bellwether_leading{namespace="shop",election="web",pod="web-0"}
@@ -15,15 +15,15 @@ tests:
       - series: bellwether_term{namespace="shop",election="cron",pod="cron-0"}
         values: 7x24
     alert_rule_test:
-      - {alertname: BellwetherLeaderUnseen, eval_time: 6m30s, exp_alerts: []}
+      - {alertname: BellwetherLeaderUnseen, eval_time: 4m30s, exp_alerts: []}
       - alertname: BellwetherLeaderUnseen
-        eval_time: 7m
+        eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, election: web}
             exp_annotations:
               summary: No scraped sidecar of shop/web is the leader.
               description: >-
-                For five minutes the sidecars of shop/web have known a leader (term 48213), but no scraped sidecar leads. Either
+                For three minutes the sidecars of shop/web have known a leader (term 48213), but no scraped sidecar leads. Either
                 Prometheus cannot scrape the leader, or the holder of the lock does not lead.
               runbook_url: docs/runbooks/BellwetherLeaderUnseen.md
 

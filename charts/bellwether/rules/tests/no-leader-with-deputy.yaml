@@ -123,3 +123,19 @@ tests:
         values: 0x3 1x20
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertname="BellwetherNoLeader"}[12m])', eval_time: 12m, exp_samples: []}
+
+  - name: a warning fires within the lease when a new leader is lost before its first scrape
+    interval: 30s
+    input_series:
+      - series: bellwether_leading{namespace="shop",election="web",pod="web-0"}
+        values: 1x3 stale
+      - series: bellwether_term{namespace="shop",election="web",pod="web-0"}
+        values: 48213x3 stale
+      - series: bellwether_deputy_state{namespace="shop",election="web",pod="web-0",state="ready"}
+        values: 1x3 stale
+      - series: bellwether_leading{namespace="shop",election="web",pod="web-2"}
+        values: 0x13 1x10
+      - series: bellwether_term{namespace="shop",election="web",pod="web-2"}
+        values: 48213x3 50001x9 50002x10
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="BellwetherLeaderUnseen",alertstate="firing"})', eval_time: 5m, exp_samples: [{value: 1}]}

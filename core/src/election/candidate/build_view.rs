@@ -1,12 +1,14 @@
 //! Builds the view from the state of leadership and of the lock.
 
+use std::mem::discriminant;
+
 use super::Candidate;
 use crate::election::lock::Lock;
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
 use crate::election::settings::Settings;
 use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, View};
-use crate::ids::Address;
+use crate::ids::{Address, Identity};
 use crate::protections::Protection;
 use crate::time::ClockReading;
 
@@ -30,9 +32,6 @@ impl Candidate {
                 add_recent_term(&mut recent_terms, leader, now);
                 self.leadership.on_new_leader(now, &leader.identity, self.lock.out());
             }
-            let (identity, term) =
-                leader.as_ref().map_or((None, None), |known| (Some(known.identity.clone()), Some(known.term)));
-            self.lock.out().report(Notice::LeaderChanged { leader: identity, term });
         }
         let view = View {
             version: self.view.version,
@@ -60,8 +59,21 @@ impl Candidate {
             handover: self.leadership.handover_answer().cloned(),
         };
         if view != self.view {
+            self.report_changes(&view);
             let answer_version = view.answer_version + u64::from(!view.has_same_answer(&self.view));
             self.view = View { version: view.version + 1, answer_version, ..view };
+        }
+    }
+
+    fn report_changes(&mut self, view: &View) {
+        let leader = reported_leader(view, &self.settings.identity);
+        if leader != reported_leader(&self.view, &self.settings.identity) {
+            let (leader, term) = leader.map(|known| (known.identity.clone(), known.term)).unzip();
+            self.lock.out().report(Notice::LeaderChanged { leader, term });
+        }
+        let is_new = view.not_leading.as_ref().map(discriminant) != self.view.not_leading.as_ref().map(discriminant);
+        if let Some(why) = view.not_leading.as_ref().filter(|why| is_new && has_no_other_notice(why)) {
+            self.lock.out().report(Notice::ClaimHindered(why.clone()));
         }
     }
 
@@ -105,6 +117,17 @@ impl Candidate {
             Some(_) | None => reason,
         })
     }
+}
+
+/// The lock can name an earlier process with this identity. A reader of the log would take that for this one.
+fn reported_leader<'a>(view: &'a View, me: &Identity) -> Option<&'a KnownLeader> {
+    view.leader.as_ref().filter(|leader| view.lead.is_some() || leader.identity != *me)
+}
+
+/// These reasons follow from the record as it is. No event reports them.
+const fn has_no_other_notice(why: &NotLeading) -> bool {
+    use NotLeading::{Coordinated, LeaseDeleted, LeaseRaised, RecordDeleted};
+    matches!(why, Coordinated | LeaseDeleted { .. } | RecordDeleted { .. } | LeaseRaised { .. })
 }
 
 /// Adds a term at the front of the list, unless it is already there.

@@ -59,6 +59,8 @@ struct Called {
     backoff: Backoff,
     /// The connections in a row that have ended without a ping.
     failures: u32,
+    /// A person was told of these failures.
+    is_reported: bool,
     /// When a connection ended after which the leader's key is read again. The leader may have been restarted with another
     /// one. The reads become ever rarer, so that a blocked port costs the store nothing.
     doubted_at: Option<Instant>,
@@ -86,13 +88,14 @@ impl StandbySide {
     }
 
     pub(super) fn on_pinged(&mut self, now: Instant, dial: DialId, ping: Ping, me: Standing, out: &mut Outbox) {
-        let Some(Called { token, dial: Dial::Open { id, sent, is_chosen, .. }, failures, .. }) = &mut self.called
+        let Some(Called { token, dial: Dial::Open { id, sent, is_chosen, .. }, failures, is_reported, .. }) =
+            &mut self.called
         else {
             return;
         };
         if *id == dial {
             self.pledge = Some(Pledge::after(self.pledge, now, *token, ping));
-            (*sent, *is_chosen, *failures) = ((now, is_fit(me)), true, 0);
+            (*sent, *is_chosen, *failures, *is_reported) = ((now, is_fit(me)), true, 0, false);
             let promise = StandbyMessage::Promise { ping, is_fit: is_fit(me) };
             out.push(Effect::Heartbeat(HeartbeatEffect::Send(dial, promise)));
         }
@@ -102,8 +105,9 @@ impl StandbySide {
         let is_meant = |called: &&mut Called| matches!(called.dial, Dial::Open { id, .. } if id == dial);
         let Some(called) = self.called.as_mut().filter(is_meant) else { return };
         called.on_closed(now);
-        // With a deputy, the leader may only have had no room for this standby.
-        if called.failures == FAILURES_TO_REPORT && self.seen.is_none() {
+        // Also if the lock names a deputy: that one may be lost together with the leader.
+        if called.failures >= FAILURES_TO_REPORT && !called.is_reported {
+            called.is_reported = true;
             out.report(Notice::HeartbeatFailed { address: Arc::clone(&called.peer.address), why });
         }
     }
@@ -154,8 +158,8 @@ impl StandbySide {
         if !self.called.as_ref().is_some_and(is_same) {
             self.close(now, out);
             let (token, dial, backoff) = (leader.token, Dial::None, DIAL_BACKOFF);
-            self.called =
-                leader.peer.clone().map(|peer| Called { token, peer, dial, backoff, failures: 0, doubted_at: None });
+            let call = |peer| Called { token, peer, dial, backoff, failures: 0, is_reported: false, doubted_at: None };
+            self.called = leader.peer.clone().map(call);
         }
     }
 
@@ -247,7 +251,7 @@ impl Called {
     fn on_closed(&mut self, now: Instant) {
         if matches!(self.dial, Dial::Open { opened, .. } if now.since(opened) >= STABLE_CONNECTION_MIN) {
             self.backoff.reset();
-            self.failures = 0;
+            (self.failures, self.is_reported) = (0, false);
         }
         (self.dial, self.failures) = (Dial::None, self.failures.saturating_add(1));
         if self.failures.is_power_of_two() {

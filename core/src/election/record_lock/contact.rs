@@ -16,6 +16,7 @@ impl RecordLock {
         self.answered_at = Some(now.boot);
         self.failing_since = None;
         self.refusal = None;
+        self.is_entry_refused = false;
         self.backoff.reset();
     }
 

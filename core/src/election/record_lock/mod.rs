@@ -155,6 +155,8 @@ pub(super) struct RecordLock {
     failure: Option<Arc<str>>,
     /// The message with which the store last refused a request.
     refusal: Option<Arc<str>>,
+    /// With a deputy: the store has refused this standby's entry in the list, so it would refuse its release too.
+    is_entry_refused: bool,
 }
 
 impl RecordLock {
@@ -209,6 +211,7 @@ impl RecordLock {
             is_silent: false,
             failure: None,
             refusal: None,
+            is_entry_refused: false,
         }
     }
 

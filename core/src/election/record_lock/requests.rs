@@ -105,7 +105,12 @@ impl RecordLock {
         at: Revision,
         server: Server,
     ) {
-        self.note_answer(now);
+        // A user may be allowed to read only. So the refusal holds until the repeated write has its answer.
+        if self.is_entry_refused && (self.enter_at.is_some() || self.writing.is_some()) {
+            self.note_report(now);
+        } else {
+            self.note_answer(now);
+        }
         // Only reads name a new server. They are sent one after another, so a late answer cannot bring back an old one.
         if self.observed.update_server(now.boot, server) {
             self.floor = Floor::ZERO;
@@ -145,6 +150,9 @@ impl RecordLock {
         match writing.write_kind {
             WriteKind::Acquire if is_conflict => self.out.report(Notice::ClaimAnswered(ClaimResult::Lost)),
             WriteKind::Renew => self.out.report(Notice::RenewalFailed(RenewalFailure::Error)),
+            WriteKind::UpdateStandbys if error.kind == RecordErrorKind::Refused && self.settings.peer().is_some() => {
+                (self.is_entry_refused, self.enter_at) = (true, Some(now.boot));
+            }
             WriteKind::Acquire
             | WriteKind::Create
             | WriteKind::Release

@@ -207,12 +207,14 @@ impl RecordLock {
 
     /// When to read once, to find out whether the holder has stopped renewing or the watch has stopped reporting. A
     /// listed standby does so when one renewal is missing. All others wait until the lock has expired, and need no read
-    /// if they claim it.
+    /// if they claim it. A candidate that does not claim a free lock reads when another one should have.
     fn check_at(&self) -> Option<Instant> {
-        self.observed.holder().filter(|_| !self.is_held())?;
+        self.observed.record().filter(|_| !self.is_held())?;
         let renewal = self.settings.timings.keepalive_interval() + self.attempt_timeout();
-        let overdue = self.is_listed().then(|| self.observed.since().after(renewal));
-        let expired = self.observed.free_from().filter(|_| !self.wants_to_claim());
+        let is_free = self.observed.holder().is_none();
+        let expects_write = if is_free { !self.wants_to_claim() } else { self.is_listed() };
+        let overdue = expects_write.then(|| self.observed.since().after(renewal));
+        let expired = self.observed.free_from().filter(|_| !is_free && !self.wants_to_claim());
         overdue.into_iter().chain(expired).filter(|at| self.last_read < *at).min()
     }
 }

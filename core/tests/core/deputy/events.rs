@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Dismissal, Effect, Notice, PING_INTERVAL};
+use bellwether_core::election::{Dismissal, Effect, Notice, PING_INTERVAL, PublicState};
 
-use super::stage::{A, B, C, CALL_DELAY, K, M, MOMENT, P, ROW, STORES, Stage, T};
+use super::stage::{A, B, C, CALL_DELAY, K, LEASE, M, MOMENT, P, ROW, STORES, Stage, T};
 
 type Fault = fn(&mut Stage, usize);
 
@@ -178,5 +178,57 @@ fn with_a_blocked_port_the_leader_has_no_deputy_and_both_sides_say_so() {
         assert_eq!(stage.replicas[B].count(|it| matches!(it, Effect::Tell(Notice::HeartbeatFailed { .. }))), 1);
         stage.replicas[A].is_blocked = false;
         assert!(stage.live_until(K, |stage| stage.store.deputy() == Some("b")).is_some());
+    }
+}
+
+#[test]
+fn a_standby_says_that_it_cannot_reach_a_leader_that_was_lost_with_its_deputy() {
+    for store in STORES {
+        let mut stage = Stage::with_standbys(store, 2);
+        stage.kill(B);
+        stage.kill(A);
+        stage.live(T / 2);
+        assert_eq!(stage.replicas[C].count(|it| matches!(it, Effect::Tell(Notice::HeartbeatFailed { .. }))), 1);
+    }
+}
+
+#[test]
+fn a_standby_says_that_it_cannot_reach_a_leader_that_has_a_deputy() {
+    for store in STORES {
+        let mut stage = Stage::new(store);
+        stage.join_on(A);
+        stage.replicas[A].is_blocked = true;
+        stage.join();
+        stage.live(T);
+        assert_eq!(stage.store.deputy(), Some("b"));
+        assert_eq!(stage.replicas[C].count(|it| matches!(it, Effect::Tell(Notice::HeartbeatFailed { .. }))), 1);
+    }
+}
+
+#[test]
+fn a_standby_that_may_only_read_is_an_unfit_deputy_until_it_may_write() {
+    let is_fit = |stage: &Stage| stage.replicas[A].view().deputy.as_ref().is_some_and(|deputy| !deputy.is_unfit);
+    for store in [LEASE, ROW] {
+        let mut stage = Stage::new(store);
+        stage.join_as(B, |replica| replica.may_only_read = true);
+        stage.live(K * 2);
+        assert_eq!(stage.live_until(T * 2, is_fit), None);
+        stage.replicas[B].may_only_read = false;
+        assert!(stage.live_until(K, is_fit).is_some());
+    }
+}
+
+#[test]
+fn a_restarted_leader_reports_its_own_name_only_when_it_leads_again() {
+    for store in STORES {
+        let mut stage = Stage::with_standbys(store, 1);
+        stage.restart(A);
+        stage.live(P);
+        let mut leads = false;
+        for effect in &stage.replicas[A].effects {
+            leads |= matches!(effect, Effect::Tell(Notice::Transition { to: PublicState::Leading, .. }));
+            assert!(leads || !matches!(effect, Effect::Tell(Notice::LeaderChanged { leader: Some(_), .. })));
+        }
+        assert!(stage.replicas[A].has_told(|it| matches!(it, Notice::LeaderChanged { leader: Some(_), .. })));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, NotLeading, RecordKind, Settings};
+use bellwether_core::election::{Event, NotLeading, Notice, RecordKind, Settings};
 use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 use super::{MOMENT, RowTest, server};
@@ -53,6 +53,8 @@ fn a_candidate_whose_work_cannot_stop_within_the_earlier_lease_says_so() {
     next.live(T * 8);
     assert_eq!(next.holder(), first.holder());
     assert_eq!(next.view().not_leading, Some(NotLeading::LeaseRaised { from: short }));
+    let warning = Notice::ClaimHindered(NotLeading::LeaseRaised { from: short });
+    assert_eq!(next.notices.iter().filter(|notice| **notice == warning).count(), 1);
 }
 
 #[test]

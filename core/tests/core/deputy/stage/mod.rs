@@ -9,7 +9,7 @@ use std::time::Duration;
 use bellwether_core::election::etcd::{EtcdEffect, Operation};
 use bellwether_core::election::{
     Candidate, Effect, Event, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, LockKind, Memory, Notice, Peer,
-    RecordCall, RecordEffect, Recovery, Settings, StandbyMessage, View,
+    RecordCall, RecordEffect, RecordError, RecordErrorKind, RecordEvent, Recovery, Settings, StandbyMessage, View,
 };
 use bellwether_core::ids::{CallerId, DialId, Identity, MachineId, Nonce, Term};
 use bellwether_core::time::{ClockReading, Instant, WallTime};
@@ -49,6 +49,8 @@ pub struct Replica {
     pub is_blocked: bool,
     /// No watch reports anything to it.
     pub is_behind_pooler: bool,
+    /// The store refuses its writes of a record.
+    pub may_only_read: bool,
     /// Its work ends only when the test says so.
     pub has_slow_work: bool,
     reaches_store: bool,
@@ -140,6 +142,10 @@ impl Stage {
 
     /// The same on the machine of this replica.
     pub fn join_on(&mut self, machine: usize) {
+        self.join_as(machine, |_| {});
+    }
+
+    pub fn join_as(&mut self, machine: usize, change: impl FnOnce(&mut Replica)) {
         let name = &"abcdefgh"[self.replicas.len()..=self.replicas.len()];
         let request = TimingsRequest {
             lease_ttl: Some(T),
@@ -151,7 +157,8 @@ impl Stage {
             Settings::bare(Identity::new(name), Timings::new(request).expect("the timings are valid"), self.kind, 0);
         let machine = MachineId(machine.try_into().expect("it is small"));
         let heartbeat = Some(Peer { address: name.into(), key: HeartbeatKey([0; 16]), machine });
-        let replica = self.process(Settings { heartbeat, works: true, remembers: true, ..bare });
+        let mut replica = self.process(Settings { heartbeat, works: true, remembers: true, ..bare });
+        change(&mut replica);
         self.replicas.push(replica);
         self.take_effects(self.replicas.len() - 1);
         self.live(CALL_DELAY);
@@ -171,6 +178,7 @@ impl Stage {
             is_cut_off: false,
             is_blocked: false,
             is_behind_pooler: false,
+            may_only_read: false,
             has_slow_work: false,
             reaches_store: true,
             effects: Vec::new(),
@@ -305,6 +313,12 @@ impl Stage {
                         self.store.carry_out_etcd(now, (it.settings.identity.clone(), open), effect).map(Event::Etcd);
                 }
                 Effect::Record(RecordEffect::Watch { .. }) if it.is_behind_pooler => {}
+                Effect::Record(RecordEffect::Request(request))
+                    if it.may_only_read && request.call != RecordCall::Read =>
+                {
+                    let result = Err(RecordError::new(RecordErrorKind::Refused, "forbidden"));
+                    answer = Some(Event::Record(RecordEvent::Answered { id: request.id, result }));
+                }
                 Effect::Record(effect) => answer = self.store.carry_out_record(now, open, effect).map(Event::Record),
                 Effect::Heartbeat(effect) => self.carry_out(replica, effect),
                 Effect::SettleAnswers(id) => answer = Some(Event::AnswersSettled { id }),
