@@ -151,7 +151,7 @@ impl RecordLock {
             WriteKind::Acquire if is_conflict => self.out.report(Notice::ClaimAnswered(ClaimResult::Lost)),
             WriteKind::Renew => self.out.report(Notice::RenewalFailed(RenewalFailure::Error)),
             WriteKind::UpdateStandbys if error.kind == RecordErrorKind::Refused && self.settings.peer().is_some() => {
-                (self.is_entry_refused, self.enter_at) = (true, Some(now.boot));
+                self.is_entry_refused = true;
             }
             WriteKind::Acquire
             | WriteKind::Create

@@ -224,7 +224,11 @@ impl EtcdJudge {
                 self.facts.excused_leases.extend(self.has_twin(node).then_some(*lease));
             }
             Call::ReleaseFor { token, .. } => {
-                self.facts.excused_tokens.extend(self.facts.restored_term.filter(|restored| restored == token));
+                if self.facts.restored_term == Some(*token) {
+                    self.facts.excused_tokens.insert(*token);
+                    // The release also deletes the key `held`.
+                    self.facts.exposed.expose(*token);
+                }
             }
             Call::Probe
             | Call::Observe { .. }
