@@ -4,16 +4,17 @@ use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use nix::sys::socket::{setsockopt, sockopt};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{self, sleep_until, timeout};
 
 use super::wire::{Codec, Decoded, FRAME_BYTES_MAX, Invalid, Message};
 use crate::clock;
-use crate::election::{HeartbeatEvent, Peer};
+use crate::election::{HeartbeatEvent, Peer, StandbyMessage};
 use crate::time::Instant;
 
 /// How long a standby may take to look up the leader's name and to connect. Two lost packets fit into it.
@@ -21,6 +22,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// The kernel ends a connection whose bytes are not acknowledged for this long. Otherwise it would repeat them less and
 /// less often, and a standby would be missing for minutes after a cut has healed.
 const UNACKNOWLEDGED_MILLIS_MAX: u32 = 10_000;
+/// A standby repeats its offer every 5 s, and one receipt may be late. The kernel of a frozen leader sends none.
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(12);
 /// Four pings a second are usual. Each message costs the election a turn, so a peer must not send many more.
 const FRAMES_PER_SECOND_MAX: u32 = 40;
 
@@ -33,6 +36,8 @@ pub(super) enum End {
     NoConnection,
     #[error("the other side has closed the connection")]
     Closed,
+    #[error("the other side does not answer")]
+    Silent,
     #[error("the other side is not the sidecar of this leader")]
     Invalid,
     #[error("the other side sends too much")]
@@ -46,6 +51,8 @@ pub(super) struct Connection {
     filled: usize,
     /// When the current second began, and how many frames came in it.
     second: (Instant, u32),
+    /// Only of a standby, until the first ping. From then on the core notices a silent leader.
+    receipt_by: Option<time::Instant>,
 }
 
 impl Connection {
@@ -53,12 +60,20 @@ impl Connection {
         // Both only make it faster, and a sandbox may lack them.
         stream.set_nodelay(true).ok();
         setsockopt(&stream, sockopt::TcpUserTimeout, &UNACKNOWLEDGED_MILLIS_MAX).ok();
-        Self { stream, codec, buffer: Box::new([0; FRAME_BYTES_MAX]), filled: 0, second: (clock::now().boot, 0) }
+        Self {
+            stream,
+            codec,
+            buffer: Box::new([0; FRAME_BYTES_MAX]),
+            filled: 0,
+            second: (clock::now().boot, 0),
+            receipt_by: None,
+        }
     }
 
     pub(super) async fn dial(peer: &Peer) -> Result<Self, End> {
         let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&*peer.address)).await;
-        Ok(Self::new(stream.map_err(|_elapsed| End::NoConnection)??, Codec::new(peer.key)))
+        let connection = Self::new(stream.map_err(|_elapsed| End::NoConnection)??, Codec::new(peer.key));
+        Ok(Self { receipt_by: Some(time::Instant::now() + RECEIPT_TIMEOUT), ..connection })
     }
 
     /// Cancel-safe.
@@ -95,16 +110,29 @@ impl Connection {
         event_of: impl Fn(Message) -> Option<HeartbeatEvent>,
     ) -> Result<Infallible, End> {
         loop {
-            tokio::select! {
+            let receipt_by = self.receipt_by;
+            let message = tokio::select! {
                 message = outgoing.recv() => {
-                    let frame = self.codec.encode(&message.ok_or(End::Closed)?);
-                    self.stream.write_all(&frame).await?;
+                    self.send(&message.ok_or(End::Closed)?).await?;
+                    continue;
                 }
-                message = self.receive() => {
-                    let event = event_of(message?).ok_or(End::Invalid)?;
-                    events.send(event).await.map_err(|_stopped| End::Closed)?;
+                message = self.receive() => message?,
+                Some(()) = OptionFuture::from(receipt_by.map(sleep_until)) => return Err(End::Silent),
+            };
+            match message {
+                Message::Receipt => {
+                    self.receipt_by = receipt_by.map(|_| time::Instant::now() + RECEIPT_TIMEOUT);
+                    continue;
                 }
+                Message::Leader(_) => self.receipt_by = None,
+                Message::Standby(StandbyMessage::Offer(_)) => self.send(&Message::Receipt).await?,
+                Message::Standby(StandbyMessage::Promise { .. }) => {}
             }
+            events.send(event_of(message).ok_or(End::Invalid)?).await.map_err(|_stopped| End::Closed)?;
         }
+    }
+
+    async fn send(&mut self, message: &Message) -> io::Result<()> {
+        self.stream.write_all(&self.codec.encode(message)).await
     }
 }

@@ -68,13 +68,13 @@ async fn check(mut connection: Connection, proven: mpsc::Sender<Proven>, refusal
     match timeout(OFFER_TIMEOUT, connection.receive()).await {
         Ok(Ok(Message::Standby(StandbyMessage::Offer(offer)))) => _ = proven.send((connection, offer)).await,
         Ok(
-            Ok(Message::Standby(StandbyMessage::Promise { .. }) | Message::Leader(_))
+            Ok(Message::Standby(StandbyMessage::Promise { .. }) | Message::Leader(_) | Message::Receipt)
             | Err(End::Invalid | End::TooFast),
         ) => {
             refusals.count(Refusal::Invalid);
         }
         // A probe of the port only connects.
-        Ok(Err(End::Closed | End::Failed(_) | End::NoConnection)) => {}
+        Ok(Err(End::Closed | End::Failed(_) | End::NoConnection | End::Silent)) => {}
         Err(_elapsed) => refusals.count(Refusal::Slow),
     }
 }

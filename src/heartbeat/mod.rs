@@ -66,7 +66,9 @@ impl Link {
         match (self, message) {
             (Self::Caller(id), Message::Standby(message)) => Some(HeartbeatEvent::Heard(id, message)),
             (Self::Dial(id), Message::Leader(ping)) => Some(HeartbeatEvent::Pinged(id, ping)),
-            (Self::Caller(_), Message::Leader(_)) | (Self::Dial(_), Message::Standby(_)) => None,
+            (Self::Caller(_), Message::Leader(_)) | (Self::Dial(_), Message::Standby(_)) | (_, Message::Receipt) => {
+                None
+            }
         }
     }
 

@@ -23,12 +23,15 @@ pub(super) const FRAME_BYTES_MAX: usize = LENGTH_BYTES + BODY_BYTES_MAX + TAG_BY
 const OFFER: u8 = 1;
 const PING: u8 = 2;
 const PROMISE: u8 = 3;
+const RECEIPT: u8 = 4;
 
 /// A message of either side.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Message {
     Leader(Ping),
     Standby(StandbyMessage),
+    /// The leader has read a repeated offer. It promises nothing, so the core does not see it.
+    Receipt,
 }
 
 /// The bytes are not from a holder of the key.
@@ -56,6 +59,7 @@ impl Codec {
         let mut body = Vec::new();
         match message {
             Message::Leader(ping) => put_ping(&mut body, PING, ping),
+            Message::Receipt => body.put_u8(RECEIPT),
             Message::Standby(StandbyMessage::Promise { ping, is_fit }) => {
                 put_ping(&mut body, PROMISE, ping);
                 body.put_u8(u8::from(*is_fit));
@@ -89,7 +93,7 @@ impl Codec {
         };
         hmac::verify(&self.0, body, tag).map_err(|_unspecified| Invalid)?;
         let (&kind, fields) = body.split_first().ok_or(Invalid)?;
-        let message = [OFFER, PING, PROMISE].contains(&kind).then(|| parse(kind, fields).ok_or(Invalid));
+        let message = [OFFER, PING, PROMISE, RECEIPT].contains(&kind).then(|| parse(kind, fields).ok_or(Invalid));
         Ok(Decoded::Frame(LENGTH_BYTES + length + TAG_BYTES, message.transpose()?))
     }
 }
@@ -102,6 +106,9 @@ fn put_ping(body: &mut Vec<u8>, kind: u8, ping: &Ping) {
 }
 
 fn parse(kind: u8, mut fields: &[u8]) -> Option<Message> {
+    if kind == RECEIPT {
+        return Some(Message::Receipt);
+    }
     if kind == OFFER {
         let (token, machine) = (Revision(fields.try_get_i64().ok()?), MachineId(fields.try_get_u64().ok()?));
         let (is_fit, length) = (fields.try_get_u8().ok()? != 0, fields.try_get_u8().ok()?);
@@ -143,7 +150,8 @@ mod tests {
         prop_oneof![
             ping.prop_map(Message::Leader),
             offer.prop_map(Message::Standby),
-            promise.prop_map(Message::Standby)
+            promise.prop_map(Message::Standby),
+            Just(Message::Receipt)
         ]
     }
 
@@ -208,7 +216,7 @@ mod tests {
 
         /// Whoever can read the lock has the key.
         #[test]
-        fn any_signed_body_is_refused_or_can_be_written_again(kind in 0..5_u8, fields in vec(prop_oneof![Just(0), any::<u8>()], 0..64)) {
+        fn any_signed_body_is_refused_or_can_be_written_again(kind in 0..6_u8, fields in vec(prop_oneof![Just(0), any::<u8>()], 0..64)) {
             let frame = codec().frame(&[&[kind][..], &fields].concat());
             if let Ok(Decoded::Frame(_, Some(message))) = codec().decode(&frame) {
                 let again = codec().encode(&message);

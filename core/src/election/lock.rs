@@ -131,6 +131,11 @@ impl Lock {
         dispatch!(self, lock => lock.sight())
     }
 
+    /// Whether a deputy's release could succeed.
+    pub(super) fn reaches_store(&self) -> bool {
+        self.contact() == StoreContact::Connected && !matches!(self, Self::Etcd(lock) if lock.is_denied())
+    }
+
     /// Without that, a leader is better off as it is. A new deputy would bind it, and could release nothing.
     pub(super) fn can_name_deputy(&self) -> bool {
         self.contact() == StoreContact::Connected && !matches!(self, Self::Etcd(lock) if !lock.can_name_deputy())

@@ -104,7 +104,7 @@ pub enum Notice {
         /// For how long it still counts.
         remaining: Duration,
     },
-    /// The record keeps this candidate from claiming the lock, also when it is free.
+    /// The record keeps this candidate from claiming the lock, although no other candidate may be leading.
     ClaimHindered(NotLeading),
     /// This standby has failed to connect to the leader again and again.
     HeartbeatFailed {

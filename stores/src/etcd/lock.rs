@@ -47,7 +47,7 @@ pub struct Etcd {
     inbox: mpsc::Receiver<TaskReport>,
     /// Events that were created without a task.
     ready: VecDeque<EtcdEvent>,
-    /// This process can become a deputy, and etcd has not said yet whether it may release.
+    /// This process can become a deputy, and has not begun to check whether it may release.
     must_check_rights: Arc<AtomicBool>,
 }
 

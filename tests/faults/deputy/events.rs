@@ -170,6 +170,7 @@ async fn a_standby_that_names_another_machine_replaces_a_deputy_on_the_leaders()
 }
 
 mod slow {
+    use anyhow::Context as _;
     use etcd_client::Permission;
     use support::etcd::security::LOCK_KEY;
 
@@ -222,6 +223,19 @@ mod slow {
         election.group.sidecar(&lead.name)?.thaw()?;
         ensure!(election.group.wait_for_lead_since(Moment::now())?.term == lead.term, "the term has ended");
         Ok(())
+    }
+
+    /// The kernel of a frozen leader still accepts connections.
+    #[tokio::test]
+    async fn a_standby_warns_of_a_frozen_leader_whose_deputy_is_lost() -> Result<()> {
+        let mut election = Election::on(Lock::Etcd, None).await?;
+        ["a", "b", "c"].into_iter().try_for_each(|name| election.join(name, |options| options))?;
+        let (lead, deputy) = election.leader_and_deputy()?;
+        let third =
+            ["a", "b", "c"].into_iter().find(|name| *name != lead.name && *name != deputy).context("no third")?;
+        election.group.sidecar(&lead.name)?.freeze()?;
+        election.group.sidecar(&deputy)?.kill9()?;
+        election.group.wait_for_log(third, "the other side does not answer").map(drop)
     }
 
     #[tokio::test]

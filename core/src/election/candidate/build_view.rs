@@ -6,7 +6,7 @@ use super::Candidate;
 use crate::election::lock::Lock;
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
-use crate::election::settings::Settings;
+use crate::election::settings::{LockKind, Settings};
 use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, View};
 use crate::ids::{Address, Identity};
 use crate::protections::Protection;
@@ -72,7 +72,9 @@ impl Candidate {
             self.lock.out().report(Notice::LeaderChanged { leader, term });
         }
         let is_new = view.not_leading.as_ref().map(discriminant) != self.view.not_leading.as_ref().map(discriminant);
-        if let Some(why) = view.not_leading.as_ref().filter(|why| is_new && has_no_other_notice(why)) {
+        if let Some(why) =
+            view.not_leading.as_ref().filter(|why| is_new && has_no_other_notice(why, self.settings.lock))
+        {
             self.lock.out().report(Notice::ClaimHindered(why.clone()));
         }
     }
@@ -125,9 +127,10 @@ fn reported_leader<'a>(view: &'a View, me: &Identity) -> Option<&'a KnownLeader>
 }
 
 /// These reasons follow from the record as it is. No event reports them.
-const fn has_no_other_notice(why: &NotLeading) -> bool {
-    use NotLeading::{Coordinated, LeaseDeleted, LeaseRaised, RecordDeleted};
-    matches!(why, Coordinated | LeaseDeleted { .. } | RecordDeleted { .. } | LeaseRaised { .. })
+const fn has_no_other_notice(why: &NotLeading, lock: LockKind) -> bool {
+    use NotLeading::{Coordinated, IdentityTaken, LeaseDeleted, LeaseRaised, RecordDeleted};
+    matches!(lock, LockKind::Record(_))
+        && matches!(why, Coordinated | IdentityTaken | LeaseDeleted { .. } | RecordDeleted { .. } | LeaseRaised { .. })
 }
 
 /// Adds a term at the front of the list, unless it is already there.

@@ -15,7 +15,7 @@ use super::lock::Lock;
 use super::outbox::Outbox;
 use super::reason::Reason;
 use super::settings::Settings;
-use super::view::{StoreContact, View};
+use super::view::View;
 use crate::random::Random;
 use crate::time::{ClockReading, Instant};
 
@@ -142,7 +142,7 @@ impl Candidate {
     }
 
     fn standing(&self, now: ClockReading) -> Standing {
-        self.leadership.standing(now, self.lock.contact() == StoreContact::Connected, self.lock.can_name_deputy())
+        self.leadership.standing(now, self.lock.reaches_store(), self.lock.can_name_deputy())
     }
 
     fn handle_heartbeat(&mut self, now: ClockReading, event: HeartbeatEvent) {
@@ -155,7 +155,9 @@ impl Candidate {
     /// The lock may end the start, or find that the store is away or back. The heartbeat has no deadline for that.
     fn advance_heartbeat_and_lock(&mut self, now: ClockReading) {
         let state = |it: &Self| {
-            it.heartbeat.as_ref().map(|_| (it.leadership.public_state(), it.lock.contact(), it.lock.can_name_deputy()))
+            it.heartbeat
+                .as_ref()
+                .map(|_| (it.leadership.public_state(), it.lock.reaches_store(), it.lock.can_name_deputy()))
         };
         for _ in 0..2 {
             let before = state(self);

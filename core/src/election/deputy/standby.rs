@@ -29,8 +29,8 @@ const STABLE_CONNECTION_MIN: Duration = Duration::from_secs(30);
 const BACK_DELAYS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 /// Its waits after failures are this much longer, because there may be a thousand of it.
 const BACK_BACKOFF_FACTOR: u32 = 3;
-/// A person is told after this many failures in a row. The first ones are usual when a leader has died.
-const FAILURES_TO_REPORT: u32 = 8;
+/// A person is told when connections have failed for this long. The first failures are usual when a leader has died.
+const REPORT_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug)]
 enum Dial {
@@ -50,6 +50,15 @@ enum Dial {
     },
 }
 
+/// Whether the connections to a leader work.
+#[derive(Clone, Copy, Debug)]
+enum Reach {
+    Works,
+    FailsSince(Instant),
+    /// They fail, and a person was told.
+    Reported,
+}
+
 /// The leader that this standby calls.
 #[derive(Clone, Debug)]
 struct Called {
@@ -59,8 +68,7 @@ struct Called {
     backoff: Backoff,
     /// The connections in a row that have ended without a ping.
     failures: u32,
-    /// A person was told of these failures.
-    is_reported: bool,
+    reach: Reach,
     /// When a connection ended after which the leader's key is read again. The leader may have been restarted with another
     /// one. The reads become ever rarer, so that a blocked port costs the store nothing.
     doubted_at: Option<Instant>,
@@ -88,14 +96,14 @@ impl StandbySide {
     }
 
     pub(super) fn on_pinged(&mut self, now: Instant, dial: DialId, ping: Ping, me: Standing, out: &mut Outbox) {
-        let Some(Called { token, dial: Dial::Open { id, sent, is_chosen, .. }, failures, is_reported, .. }) =
+        let Some(Called { token, dial: Dial::Open { id, sent, is_chosen, .. }, failures, reach, .. }) =
             &mut self.called
         else {
             return;
         };
         if *id == dial {
             self.pledge = Some(Pledge::after(self.pledge, now, *token, ping));
-            (*sent, *is_chosen, *failures, *is_reported) = ((now, is_fit(me)), true, 0, false);
+            (*sent, *is_chosen, *failures, *reach) = ((now, is_fit(me)), true, 0, Reach::Works);
             let promise = StandbyMessage::Promise { ping, is_fit: is_fit(me) };
             out.push(Effect::Heartbeat(HeartbeatEffect::Send(dial, promise)));
         }
@@ -106,9 +114,13 @@ impl StandbySide {
         let Some(called) = self.called.as_mut().filter(is_meant) else { return };
         called.on_closed(now);
         // Also if the lock names a deputy: that one may be lost together with the leader.
-        if called.failures >= FAILURES_TO_REPORT && !called.is_reported {
-            called.is_reported = true;
-            out.report(Notice::HeartbeatFailed { address: Arc::clone(&called.peer.address), why });
+        match called.reach {
+            Reach::Works => called.reach = Reach::FailsSince(now),
+            Reach::FailsSince(first) if now.since(first) >= REPORT_AFTER => {
+                called.reach = Reach::Reported;
+                out.report(Notice::HeartbeatFailed { address: Arc::clone(&called.peer.address), why });
+            }
+            Reach::FailsSince(_) | Reach::Reported => {}
         }
     }
 
@@ -158,7 +170,7 @@ impl StandbySide {
         if !self.called.as_ref().is_some_and(is_same) {
             self.close(now, out);
             let (token, dial, backoff) = (leader.token, Dial::None, DIAL_BACKOFF);
-            let call = |peer| Called { token, peer, dial, backoff, failures: 0, is_reported: false, doubted_at: None };
+            let call = |peer| Called { token, peer, dial, backoff, failures: 0, reach: Reach::Works, doubted_at: None };
             self.called = leader.peer.clone().map(call);
         }
     }
@@ -176,7 +188,11 @@ impl StandbySide {
         let Some(called) = &mut self.called else { return };
         let leaders = called.peer.machine;
         let is_better = leader.deputy.as_ref().is_none_or(|it| it.machine == leaders && self.machine != leaders);
-        match (called.dial, leader.is_at_front || is_better) {
+        let is_needed = leader.is_at_front || is_better;
+        if !is_needed {
+            called.reach = Reach::Works;
+        }
+        match (called.dial, is_needed) {
             (Dial::Open { is_chosen: true, .. }, _) | (Dial::Open { .. }, true) | (Dial::None, false) => {}
             (Dial::Open { .. }, false) => self.close(now, out),
             (Dial::Due { .. }, false) => called.dial = Dial::None,
@@ -251,7 +267,7 @@ impl Called {
     fn on_closed(&mut self, now: Instant) {
         if matches!(self.dial, Dial::Open { opened, .. } if now.since(opened) >= STABLE_CONNECTION_MIN) {
             self.backoff.reset();
-            (self.failures, self.is_reported) = (0, false);
+            (self.failures, self.reach) = (0, Reach::Works);
         }
         (self.dial, self.failures) = (Dial::None, self.failures.saturating_add(1));
         if self.failures.is_power_of_two() {

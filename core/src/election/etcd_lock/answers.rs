@@ -46,6 +46,7 @@ impl EtcdLock {
 
     fn on_request_answered(&mut self, now: ClockReading, id: OpId, answer: Answer) {
         let Some((call, sent)) = self.pending.finish(id) else { return };
+        self.contact.denied.take_if(|denied| *denied == call.operation());
         let floor = linearizable_floor(&call, &sent);
         if !self.accept_header(now, sent.endpoint, answer.header, floor) {
             if !self.is_barred() {
@@ -114,6 +115,9 @@ impl EtcdLock {
 
     fn on_request_failed(&mut self, now: ClockReading, id: OpId, error: CallError) {
         if let Some((endpoint, operation)) = self.pending.note_failure(now, &mut self.out.random, id) {
+            if matches!(error.kind, CallErrorKind::Unauthenticated | CallErrorKind::PermissionDenied) {
+                self.contact.denied = Some(operation);
+            }
             self.note_failure(now, endpoint, operation, error);
         }
     }
@@ -146,6 +150,11 @@ impl EtcdLock {
             self.watches.close_on(endpoint, &mut self.out);
         }
         self.report(failure(endpoint, operation, error));
+    }
+
+    /// Whether this candidate repeats a request that etcd has refused for lack of a login or a permission.
+    pub(in crate::election) fn is_denied(&self) -> bool {
+        self.contact.denied.is_some_and(|operation| self.pending.is_pending(operation))
     }
 
     /// Updates whether etcd is reachable, and reports each change.

@@ -213,7 +213,7 @@ impl EtcdLock {
     /// overwritten it.
     fn resolve_idle_lock(&mut self, now: ClockReading) {
         let Some(since) = self.campaign.idle_since else { return };
-        if now.boot >= since.after(self.lease_ttl()) {
+        if now.boot >= since.after(self.idle_time_max()) {
             if self.link.is_in_jeopardy() {
                 self.abandon_lease(now);
                 self.link.lose(Reason::LeaseLost);
@@ -236,6 +236,12 @@ impl EtcdLock {
         }
     }
 
+    /// A leader that may not dismiss its deputy could go on renewing. That would double the long lease.
+    fn idle_time_max(&self) -> Duration {
+        let is_stuck = self.link.is_in_jeopardy() && self.is_denied() && self.settings.peer().is_some();
+        if is_stuck { self.settings.timings.of_standby().lease_ttl() } else { self.lease_ttl() }
+    }
+
     /// Revokes the lease, or lets it expire if the lock must be kept. An inherited lease can be longer than this
     /// process's lease TTL, and so can the answers of the earlier process.
     fn abandon_lease(&mut self, now: ClockReading) {
@@ -255,7 +261,7 @@ impl EtcdLock {
 
     pub(super) fn campaign_deadline(&self) -> Option<Instant> {
         let claim = self.claim_at().filter(|_| !self.pending.is_pending(Operation::Claim));
-        let revoke = self.campaign.idle_since.map(|since| since.after(self.lease_ttl()));
+        let revoke = self.campaign.idle_since.map(|since| since.after(self.idle_time_max()));
         let back = [self.absent_until(), self.counts_as_empty_from().filter(|_| self.gives_way)];
         claim.into_iter().chain(self.own_key.retry_at()).chain(revoke).chain(back.into_iter().flatten()).min()
     }

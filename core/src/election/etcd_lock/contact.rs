@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::election::etcd::Operation;
 use crate::election::notice::Notice;
 use crate::election::view::StoreContact;
 use crate::time::Instant;
@@ -12,6 +13,9 @@ pub(super) struct Contact {
     answered_at: Option<Instant>,
     failing_since: Option<Instant>,
     is_unreachable: bool,
+    /// The last request that etcd has refused for lack of a login or a permission. Older versions of etcd still answer
+    /// the keep-alives of such a user, so other answers do not count.
+    pub(super) denied: Option<Operation>,
 }
 
 impl Contact {

@@ -105,8 +105,7 @@ impl RecordLock {
         at: Revision,
         server: Server,
     ) {
-        // A user may be allowed to read only. So the refusal holds until the repeated write has its answer.
-        if self.is_entry_refused && (self.enter_at.is_some() || self.writing.is_some()) {
+        if self.repeats_refused_entry() {
             self.note_report(now);
         } else {
             self.note_answer(now);
@@ -121,6 +120,11 @@ impl RecordLock {
         self.check_failovers(server, record.as_ref());
         self.note_read(reading.sent.boot);
         self.observe_record(now, at, record, if reading.is_notified { Source::Notification } else { Source::Answer });
+    }
+
+    /// A user may be allowed to read only. So the refusal holds until the repeated write has its answer.
+    pub(super) const fn repeats_refused_entry(&self) -> bool {
+        self.is_entry_refused && (self.enter_at.is_some() || self.writing.is_some())
     }
 
     fn on_not_read(&mut self, now: ClockReading, reading: InFlight, error: RecordError) {

@@ -198,7 +198,7 @@ impl RecordLock {
     /// Only an answer shows that the store has stopped refusing this standby. Until then it is an unfit deputy.
     fn fitness_read_at(&self) -> Option<Instant> {
         let is_unfit = self.is_silent && self.settings.peer().is_some() && !self.has_term();
-        is_unfit.then(|| self.last_read.after(READ_INTERVAL))
+        (is_unfit && !self.repeats_refused_entry()).then(|| self.last_read.after(READ_INTERVAL))
     }
 
     fn is_row_with_deputy(&self) -> bool {

@@ -2,14 +2,18 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Dismissal, Effect, Notice, PING_INTERVAL, PublicState};
+use bellwether_core::election::{Dismissal, Effect, NotLeading, Notice, PING_INTERVAL, PublicState};
 
-use super::stage::{A, B, C, CALL_DELAY, K, LEASE, M, MOMENT, P, ROW, STORES, Stage, T};
+use super::stage::{A, B, C, CALL_DELAY, ETCD, K, LEASE, M, MOMENT, P, ROW, SESSION, STORES, Stage, T};
 
 type Fault = fn(&mut Stage, usize);
 
 const LOSE_MACHINE: Fault = |stage, replica| stage.replicas[replica].is_frozen = true;
 const CUT_OFF: Fault = |stage, replica| stage.replicas[replica].is_cut_off = true;
+
+fn has_fit_deputy(stage: &Stage) -> bool {
+    stage.replicas[A].view().deputy.as_ref().is_some_and(|deputy| !deputy.is_unfit)
+}
 
 fn has_leader(stage: &Stage) -> bool {
     stage.leader().is_some()
@@ -207,14 +211,13 @@ fn a_standby_says_that_it_cannot_reach_a_leader_that_has_a_deputy() {
 
 #[test]
 fn a_standby_that_may_only_read_is_an_unfit_deputy_until_it_may_write() {
-    let is_fit = |stage: &Stage| stage.replicas[A].view().deputy.as_ref().is_some_and(|deputy| !deputy.is_unfit);
     for store in [LEASE, ROW] {
         let mut stage = Stage::new(store);
-        stage.join_as(B, |replica| replica.may_only_read = true);
+        stage.join_as(B, |replica| replica.is_refused = true);
         stage.live(K * 2);
-        assert_eq!(stage.live_until(T * 2, is_fit), None);
-        stage.replicas[B].may_only_read = false;
-        assert!(stage.live_until(K, is_fit).is_some());
+        assert_eq!(stage.live_until(T * 2, has_fit_deputy), None);
+        stage.replicas[B].is_refused = false;
+        assert!(stage.live_until(K, has_fit_deputy).is_some());
     }
 }
 
@@ -230,5 +233,34 @@ fn a_restarted_leader_reports_its_own_name_only_when_it_leads_again() {
             assert!(leads || !matches!(effect, Effect::Tell(Notice::LeaderChanged { leader: Some(_), .. })));
         }
         assert!(stage.replicas[A].has_told(|it| matches!(it, Notice::LeaderChanged { leader: Some(_), .. })));
+    }
+}
+
+#[test]
+fn a_deputy_whose_login_etcd_refuses_is_unfit_although_its_keep_alives_are_answered() {
+    let mut stage = Stage::with_standbys(ETCD, 1);
+    stage.replicas[B].is_refused = true;
+    stage.live(T);
+    assert_eq!(stage.live_until(T * 2, has_fit_deputy), None);
+    stage.replicas[B].is_refused = false;
+    assert!(stage.live_until(K, has_fit_deputy).is_some());
+}
+
+#[test]
+fn a_leader_whose_dismissal_etcd_refuses_does_not_renew_for_another_lease() {
+    let mut stage = Stage::with_standbys(ETCD, 2);
+    stage.replicas[A].is_refused = true;
+    stage.restart(B);
+    assert!(stage.live_until(P + SESSION + T, |stage| matches!(stage.leader(), Some(B | C))).is_some());
+}
+
+#[test]
+fn a_process_that_waits_for_the_term_of_an_earlier_one_says_so() {
+    for store in [LEASE, ROW] {
+        let mut stage = Stage::new(store);
+        stage.replicas[A].memory = None;
+        stage.restart(A);
+        stage.live(K);
+        assert!(stage.replicas[A].has_told(|it| *it == Notice::ClaimHindered(NotLeading::IdentityTaken)));
     }
 }

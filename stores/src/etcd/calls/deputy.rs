@@ -1,6 +1,7 @@
 //! The calls that name a deputy, and its release.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp};
 
@@ -13,6 +14,9 @@ use crate::etcd::keys::{ElectionKeys, candidate_record_json, header};
 use crate::etcd::pool::CALL_TIMEOUT;
 use crate::ids::{Identity, LeaseId, Revision};
 use crate::input::shell_word;
+
+/// The check of the right to release gives only a warning, so it need not add to the load after an outage.
+const CHECK_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 /// The term holds the lock, and its leader's key has this version. So of a dismissal and a release only one succeeds.
 fn is_unchanged(keys: &ElectionKeys, leader: &str, lease: LeaseId, [token, version]: [Revision; 2]) -> Vec<Compare> {
@@ -76,14 +80,15 @@ pub(in crate::etcd) async fn check_right_to_release(endpoint: &Endpoint, keys: &
         let txn = Txn::new().or_else([TxnOp::delete(prefix.as_str(), None)]);
         session.client().await?.txn(txn).await.map_err(|error| from_client_error(&error))
     };
-    match endpoint.call(CALL_TIMEOUT, ask).await {
-        Ok(_) => {}
-        Err(error) if error.kind == CallErrorKind::PermissionDenied => tracing::warn!(
-            "--failover-time: this replica may not write all keys below {prefix}. As the deputy it must delete the \
-             leader's key there, or a lost leader costs the whole lease. Grant that to its role: etcdctl role \
-             grant-permission ROLE readwrite --prefix=true {}",
-            shell_word(prefix)
-        ),
-        Err(_) => is_due.store(true, Ordering::Relaxed),
+    while let Err(error) = endpoint.call(CALL_TIMEOUT, ask).await {
+        if error.kind == CallErrorKind::PermissionDenied {
+            return tracing::warn!(
+                "--failover-time: this replica may not write all keys below {prefix}. As the deputy it must delete the \
+                 leader's key there, or a lost leader costs the whole lease. Grant that to its role: etcdctl role \
+                 grant-permission ROLE readwrite --prefix=true {}",
+                shell_word(prefix)
+            );
+        }
+        tokio::time::sleep(CHECK_AGAIN_AFTER).await;
     }
 }

@@ -68,6 +68,12 @@ impl ModelledCluster {
         self.truth.revision
     }
 
+    /// Whether the NOSPACE alarm is raised.
+    #[must_use]
+    pub const fn has_space_alarm(&self) -> bool {
+        self.truth.alarms.no_space
+    }
+
     /// How many members there are, removed ones included.
     #[must_use]
     pub fn members(&self) -> usize {

@@ -6,7 +6,7 @@ mod store;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bellwether_core::election::etcd::{EtcdEffect, Operation};
+use bellwether_core::election::etcd::{CallErrorKind, EtcdEffect, EtcdEvent, Operation};
 use bellwether_core::election::{
     Candidate, Effect, Event, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, LockKind, Memory, Notice, Peer,
     RecordCall, RecordEffect, RecordError, RecordErrorKind, RecordEvent, Recovery, Settings, StandbyMessage, View,
@@ -17,6 +17,7 @@ use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 use self::store::{Connection, Store};
 pub use self::store::{ETCD, LEASE, ROW, STORES};
+use crate::etcd::error;
 
 /// P is the failover time, T the lease, M its margin, K the keep-alive interval, and SESSION the lease of a standby.
 pub const P: Duration = Duration::from_secs(3);
@@ -40,7 +41,8 @@ pub struct Replica {
     candidate: Candidate,
     settings: Settings,
     connection: Connection,
-    memory: Option<Memory>,
+    /// What its next process finds in `--state-dir`.
+    pub memory: Option<Memory>,
     /// It handles nothing, and its connections stay open. To the others, its machine is lost.
     pub is_frozen: bool,
     /// Its heartbeats wait, in both directions.
@@ -49,8 +51,8 @@ pub struct Replica {
     pub is_blocked: bool,
     /// No watch reports anything to it.
     pub is_behind_pooler: bool,
-    /// The store refuses its writes of a record.
-    pub may_only_read: bool,
+    /// The store refuses its writes. etcd refuses all its requests, and still answers its keep-alives.
+    pub is_refused: bool,
     /// Its work ends only when the test says so.
     pub has_slow_work: bool,
     reaches_store: bool,
@@ -178,7 +180,7 @@ impl Stage {
             is_cut_off: false,
             is_blocked: false,
             is_behind_pooler: false,
-            may_only_read: false,
+            is_refused: false,
             has_slow_work: false,
             reaches_store: true,
             effects: Vec::new(),
@@ -308,14 +310,16 @@ impl Stage {
             let open = Some(&mut it.connection).filter(|_| it.reaches_store);
             let mut answer = None;
             match effect {
+                Effect::Etcd(EtcdEffect::Request(request)) if it.is_refused => {
+                    let result = Err(error(CallErrorKind::Unauthenticated));
+                    answer = Some(Event::Etcd(EtcdEvent::Answered { id: request.id, result }));
+                }
                 Effect::Etcd(effect) => {
                     answer =
                         self.store.carry_out_etcd(now, (it.settings.identity.clone(), open), effect).map(Event::Etcd);
                 }
                 Effect::Record(RecordEffect::Watch { .. }) if it.is_behind_pooler => {}
-                Effect::Record(RecordEffect::Request(request))
-                    if it.may_only_read && request.call != RecordCall::Read =>
-                {
+                Effect::Record(RecordEffect::Request(request)) if it.is_refused && request.call != RecordCall::Read => {
                     let result = Err(RecordError::new(RecordErrorKind::Refused, "forbidden"));
                     answer = Some(Event::Record(RecordEvent::Answered { id: request.id, result }));
                 }

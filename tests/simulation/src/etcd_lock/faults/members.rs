@@ -30,6 +30,8 @@ pub(crate) enum MemberTurn {
     KeepsUp(usize),
     Joins(usize),
     SpaceIsBack,
+    /// A member that was stalled can raise the alarm after the operator has disarmed it.
+    AlarmIsChecked,
     StoreGoes {
         down: Duration,
         restart_after: Duration,
@@ -157,6 +159,11 @@ impl EtcdWorld {
                     self.turns_later(Duration::from_millis(100), turn);
                 }
             }
+            MemberTurn::AlarmIsChecked => {
+                if self.store.cluster.has_space_alarm() {
+                    self.member_turns(MemberTurn::SpaceIsBack);
+                }
+            }
             MemberTurn::StoreGoes { down, restart_after } => self.store_goes(down, restart_after),
             MemberTurn::StoreIsBack { with } => self.store_is_back(with),
             MemberTurn::Starts(_)
@@ -203,6 +210,7 @@ impl EtcdWorld {
         self.store.last_renewal = None;
         self.store.resign_at_confirm = None;
         self.member_turns(MemberTurn::SpaceIsBack);
+        self.after(nanos(Duration::from_secs(3)), EtcdWorldEvent::MemberTurns(MemberTurn::AlarmIsChecked));
         if self.store.profile == FaultProfile::Operators {
             self.member_turns(MemberTurn::OperatorCleansUp);
         }
