@@ -44,6 +44,8 @@ pub(crate) enum LeaseWorldEvent {
     Watches { node: usize, life: u64, id: WatchId, from: Revision, server: usize },
     /// A change reaches the machine of its watch.
     Brings(LeaseChange),
+    /// A cut may have ended, which has held a change back from this machine.
+    BringsHeld { node: usize },
     /// The API server ends a watch.
     WatchExpires { node: usize, life: u64, id: WatchId, server: usize },
     /// All sidecars are restarted with a higher epoch, as after a restore.
@@ -71,6 +73,8 @@ pub(crate) struct Kubernetes {
     refuses_until: u64,
     /// The delay of the answers to writes.
     late_writes: Delay,
+    /// The changes that cuts hold back, oldest first.
+    held_changes: Vec<LeaseChange>,
     /// What happens to watches, and until when.
     watch_fault: Option<(WatchFault, u64)>,
     progress: Progress,
@@ -121,6 +125,7 @@ impl Store for Kubernetes {
             retry_after: Duration::ZERO,
             refuses_until: 0,
             late_writes: Delay::default(),
+            held_changes: Vec::new(),
             watch_fault: None,
             progress: Progress::new(gap_limits),
         };
@@ -149,6 +154,7 @@ impl Store for Kubernetes {
             LeaseWorldEvent::Fails(sent) => world.store_times_out(&sent),
             LeaseWorldEvent::Watches { node, life, id, from, server } => world.watches(node, life, id, from, server),
             LeaseWorldEvent::Brings(change) => world.brings(change),
+            LeaseWorldEvent::BringsHeld { node } => world.brings_held(node),
             LeaseWorldEvent::WatchExpires { node, life, id, server } => world.end_expired_watch(node, life, id, server),
             LeaseWorldEvent::RaisesEpoch => world.raises_epoch(),
             LeaseWorldEvent::ClientTurns { client, number } => world.client_turns(client, number),

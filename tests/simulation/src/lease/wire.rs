@@ -183,10 +183,19 @@ impl LeaseWorld {
 
     /// A change has reached the machine of its watch. If the network is cut, it arrives after the cut.
     pub(super) fn brings(&mut self, report: LeaseChange) {
-        let until = self.store.sidecars.networks[report.machine].cut_back_until;
+        let node = report.machine;
+        self.store.held_changes.push(report);
+        self.brings_held(node);
+    }
+
+    /// Takes the oldest change. A watch is one stream, so its changes keep their order also if two cuts overlap.
+    pub(super) fn brings_held(&mut self, node: usize) {
+        let until = self.store.sidecars.networks[node].cut_back_until;
         if until > self.now {
-            return self.at(until + 1, LeaseWorldEvent::Brings(report));
+            return self.at(until + 1, LeaseWorldEvent::BringsHeld { node });
         }
+        let held = &mut self.store.held_changes;
+        let report = held.remove(held.iter().position(|it| it.machine == node).expect("each change has one event"));
         let event = report.change.into_event(report.watch);
         self.deliver_event(report.machine, report.life, Event::Record(event));
     }

@@ -163,8 +163,9 @@ impl<S: Store> World<S> {
         // In PostgreSQL all read each change. One with shorter timings than the leader also reads because it misses one.
         let changes = if lock == Lock::Postgres { renewals + entry * self.nodes.len() as u64 } else { entry };
         let is_impatient = own.keepalive_interval() < self.nodes[leader].timings.keepalive_interval();
-        let reads =
-            changes + times(Duration::from_mins(1)) + if is_impatient { times(own.keepalive_interval()) } else { 0 };
+        // A row has two checks for that: for a dead holder, and for a new term.
+        let checks = u64::from(is_impatient) * if lock == Lock::Postgres { 2 } else { 1 };
+        let reads = changes + times(Duration::from_mins(1)) + checks * times(own.keepalive_interval());
         Requests { reads, writes: if node == leader { renewals + entry } else { entry } }
     }
 
