@@ -3,7 +3,6 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -17,7 +16,7 @@ use super::keep_alive::KeepAliveRequest;
 use super::keys::ElectionKeys;
 use super::{EtcdConfig, calls, credentials, keep_alive, watch};
 use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
-use crate::election::etcd::{Call, CallError, CallErrorKind, EtcdEffect, EtcdEvent, Request, WatchTarget};
+use crate::election::etcd::{CallError, CallErrorKind, EtcdEffect, EtcdEvent, Request, WatchTarget};
 use crate::election::{Effect, Event};
 use crate::ids::{EndpointId, Identity, LeaseId, Revision, StreamId, WatchId};
 use crate::lock_key::LockKeyName;
@@ -30,6 +29,9 @@ const CONCURRENT_MAX: usize = 256;
 /// How many reports may wait for the driver. The driver takes them faster than etcd can send. If there are more, the
 /// task that reports waits.
 const REPORTS_MAX: usize = 256;
+
+/// A role can change at any time, and a standby writes nothing that would show it. This is every few minutes.
+const KEEP_ALIVES_PER_RIGHTS_CHECK: u64 = 30;
 
 /// Executes effects on etcd and reports events.
 pub struct Etcd {
@@ -47,8 +49,8 @@ pub struct Etcd {
     inbox: mpsc::Receiver<TaskReport>,
     /// Events that were created without a task.
     ready: VecDeque<EtcdEvent>,
-    /// This process can become a deputy, and has not begun to check whether it may release.
-    must_check_rights: Arc<AtomicBool>,
+    /// How many were sent. Only counted if this process has a user in etcd, and can become a deputy.
+    keep_alives: Option<u64>,
 }
 
 struct StreamHandle {
@@ -90,6 +92,7 @@ impl Etcd {
         if credentials::uses_files(config) {
             tasks.spawn(watch_files(config.clone(), credentials.clone(), reports.clone()));
         }
+        let has_user = config.auth.is_some() || config.tls.as_ref().is_some_and(|tls| tls.client.is_some());
         Ok(Self {
             config: config.clone(),
             keys: Arc::new(ElectionKeys::new(lock_key, identity)),
@@ -103,7 +106,7 @@ impl Etcd {
             reports,
             inbox,
             ready: VecDeque::new(),
-            must_check_rights: Arc::new(timings.promise().is_some().into()),
+            keep_alives: (has_user && timings.promise().is_some()).then_some(0),
         })
     }
 
@@ -127,14 +130,9 @@ impl Etcd {
         }
         self.requests_in_flight += 1;
         let (endpoint, keys, reports) = (self.endpoint(request.endpoint), self.keys.clone(), self.reports.clone());
-        let must_check_rights = self.must_check_rights.clone();
         self.tasks.spawn(async move {
             let result = calls::execute(&endpoint, &keys, &request).await;
-            let is_in_line = matches!(request.call, Call::Register { .. }) && result.is_ok();
             report(&reports, EtcdEvent::Answered { id: request.id, result }).await;
-            if is_in_line {
-                Box::pin(calls::check_right_to_release(&endpoint, &keys, &must_check_rights)).await;
-            }
         });
     }
 
@@ -143,6 +141,7 @@ impl Etcd {
         if !self.streams.contains_key(&stream) && !self.open_stream(stream, endpoint) {
             return;
         }
+        self.check_rights_if_due(endpoint);
         let Some(open) = self.streams.get_mut(&stream) else { return };
         open.last_sent = open.endpoint.activity();
         match open.sends.try_send(KeepAliveRequest::of(lease)) {
@@ -152,6 +151,15 @@ impl Etcd {
                 self.close_stream(stream);
                 self.ready.push_back(EtcdEvent::StreamEnded { stream, error: too_many("keep-alives") });
             }
+        }
+    }
+
+    fn check_rights_if_due(&mut self, endpoint: EndpointId) {
+        let Some(sent) = self.keep_alives else { return };
+        self.keep_alives = Some(sent + 1);
+        if sent.is_multiple_of(KEEP_ALIVES_PER_RIGHTS_CHECK) {
+            let (endpoint, keys) = (self.endpoint(endpoint), self.keys.clone());
+            self.tasks.spawn(async move { calls::check_right_to_release(&endpoint, &keys).await });
         }
     }
 

@@ -249,7 +249,7 @@ mod slow {
         }
         etcd.enable_auth().await?;
         for name in ["a", "b"] {
-            let user = ["--etcd-user", name];
+            let user = ["--etcd-user", name, "--keepalive-interval", "500ms"];
             election.join(name, |options| options.with(&user).with_env("BELLWETHER_ETCD_PASSWORD", "secret"))?;
             election.group.wait_for_lead_since(Moment::now())?;
         }
@@ -257,7 +257,25 @@ mod slow {
         election.leader_and_deputy()?;
         let log = election.group.sidecar("a")?.log();
         ensure!(!log.iter().any(|line| line.contains("may not write")), "{log:#?}");
-        Ok(())
+        let read_only = Permission::read(LOCK_KEY).with_prefix();
+        election.store.etcd()?.any_client().await?.role_grant_permission("a", read_only).await?;
+        election.group.wait_for_log("a", "may not write all keys below").map(drop)
+    }
+
+    /// The proxy still takes all bytes, so the kernel sees no fault.
+    #[tokio::test]
+    async fn a_dismissed_deputy_replaces_a_connection_that_a_proxy_has_stalled() -> Result<()> {
+        let mut election = Election::on(Lock::Postgres, None).await?;
+        ["a", "b"].into_iter().try_for_each(|name| election.join(name, |options| options))?;
+        let (lead, deputy) = election.leader_and_deputy()?;
+        let standby = &election.group.member(&deputy)?.sidecar;
+        wait_for("the deputy has read its name", || {
+            Ok(standby.request("GET", "/status", &[])?.json()["deputy"]["identity"].is_string())
+        })?;
+        let port = &election.ports[&lead.name];
+        let before = port.accepted();
+        port.black_hole();
+        wait_for("the standby connects again", || Ok(port.accepted() > before))
     }
 
     #[tokio::test]

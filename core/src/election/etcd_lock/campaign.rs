@@ -236,20 +236,25 @@ impl EtcdLock {
         }
     }
 
-    /// A leader that may not dismiss its deputy could go on renewing. That would double the long lease.
+    /// A leader that may not dismiss its deputy could go on renewing. That would double the long lease. It gives up
+    /// early only if it can revoke, because that request is repeated until the login works again.
     fn idle_time_max(&self) -> Duration {
         let is_stuck = self.link.is_in_jeopardy() && self.is_denied() && self.settings.peer().is_some();
-        if is_stuck { self.settings.timings.of_standby().lease_ttl() } else { self.lease_ttl() }
+        if is_stuck && self.may_revoke() { self.settings.timings.of_standby().lease_ttl() } else { self.lease_ttl() }
     }
 
     /// Revokes the lease, or lets it expire if the lock must be kept. An inherited lease can be longer than this
     /// process's lease TTL, and so can the answers of the earlier process.
     fn abandon_lease(&mut self, now: ClockReading) {
-        if self.link.directive.work_is_running || self.must_keep_lock() {
-            self.drop_lease();
-        } else {
+        if self.may_revoke() {
             self.revoke_lease(now);
+        } else {
+            self.drop_lease();
         }
+    }
+
+    fn may_revoke(&self) -> bool {
+        !self.link.directive.work_is_running && !self.must_keep_lock()
     }
 
     /// Whether this candidate must keep a lock with which it does not lead any more: clients may still rely on its

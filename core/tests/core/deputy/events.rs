@@ -264,3 +264,15 @@ fn a_process_that_waits_for_the_term_of_an_earlier_one_says_so() {
         assert!(stage.replicas[A].has_told(|it| *it == Notice::ClaimHindered(NotLeading::IdentityTaken)));
     }
 }
+
+#[test]
+fn a_refused_leader_whose_work_still_stops_keeps_its_lease_and_can_go_on() {
+    let mut stage = Stage::with_standbys(ETCD, 2);
+    let term = stage.term();
+    (stage.replicas[A].is_refused, stage.replicas[A].has_slow_work) = (true, true);
+    stage.restart(B);
+    stage.live(SESSION * 2);
+    stage.replicas[A].is_refused = false;
+    stage.live(K);
+    assert_eq!(stage.replicas[A].view().lead.map(|lead| lead.term), Some(term));
+}

@@ -1,8 +1,5 @@
 //! The calls that name a deputy, and its release.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp};
 
 use super::txn::{created_at, gone, has_lease, lock_and_candidate};
@@ -14,9 +11,6 @@ use crate::etcd::keys::{ElectionKeys, candidate_record_json, header};
 use crate::etcd::pool::CALL_TIMEOUT;
 use crate::ids::{Identity, LeaseId, Revision};
 use crate::input::shell_word;
-
-/// The check of the right to release gives only a warning, so it need not add to the load after an outage.
-const CHECK_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 /// The term holds the lock, and its leader's key has this version. So of a dismissal and a release only one succeeds.
 fn is_unchanged(keys: &ElectionKeys, leader: &str, lease: LeaseId, [token, version]: [Revision; 2]) -> Vec<Compare> {
@@ -71,24 +65,19 @@ pub(super) async fn release_for(
 
 /// Warns if this user could not delete a leader's candidate key. Otherwise only a failed release would show that.
 /// etcd checks the permissions of both branches of a transaction, so nothing is deleted.
-pub(in crate::etcd) async fn check_right_to_release(endpoint: &Endpoint, keys: &ElectionKeys, is_due: &AtomicBool) {
-    if !is_due.swap(false, Ordering::Relaxed) {
-        return;
-    }
+pub(in crate::etcd) async fn check_right_to_release(endpoint: &Endpoint, keys: &ElectionKeys) {
     let prefix = &keys.candidates_prefix();
     let ask = |session: Session| async move {
         let txn = Txn::new().or_else([TxnOp::delete(prefix.as_str(), None)]);
         session.client().await?.txn(txn).await.map_err(|error| from_client_error(&error))
     };
-    while let Err(error) = endpoint.call(CALL_TIMEOUT, ask).await {
-        if error.kind == CallErrorKind::PermissionDenied {
-            return tracing::warn!(
-                "--failover-time: this replica may not write all keys below {prefix}. As the deputy it must delete the \
-                 leader's key there, or a lost leader costs the whole lease. Grant that to its role: etcdctl role \
-                 grant-permission ROLE readwrite --prefix=true {}",
-                shell_word(prefix)
-            );
-        }
-        tokio::time::sleep(CHECK_AGAIN_AFTER).await;
+    // The election's own calls report all other failures.
+    if endpoint.call(CALL_TIMEOUT, ask).await.is_err_and(|error| error.kind == CallErrorKind::PermissionDenied) {
+        tracing::warn!(
+            "--failover-time: this replica may not write all keys below {prefix}. As the deputy it must delete the \
+             leader's key there, or a lost leader costs the whole lease. Grant that to its role: etcdctl role \
+             grant-permission ROLE readwrite --prefix=true {}",
+            shell_word(prefix)
+        );
     }
 }
