@@ -123,8 +123,8 @@ impl RecordLock {
     }
 
     /// A user may be allowed to read only. So the refusal holds until the repeated write has its answer.
-    pub(super) const fn repeats_refused_entry(&self) -> bool {
-        self.is_entry_refused && (self.enter_at.is_some() || self.writing.is_some())
+    pub(super) fn repeats_refused_entry(&self) -> bool {
+        self.is_entry_refused && (self.writing.is_some() || self.due_entry_delay_max().is_some())
     }
 
     fn on_not_read(&mut self, now: ClockReading, reading: InFlight, error: RecordError) {

@@ -94,8 +94,7 @@ impl RecordLock {
         if self.with_me(|_| 0).is_none() {
             self.seniority = self.seniority.max(Seniority::Settled);
         }
-        let has_room = self.wanted_standbys().is_some();
-        let Some(most) = self.entry_delay_max().filter(|_| self.is_led() && has_room) else {
+        let Some(most) = self.due_entry_delay_max() else {
             return self.enter_at = None;
         };
         // It is an unfit deputy until then. The pause after each failure limits the writes.
@@ -103,6 +102,11 @@ impl RecordLock {
         if self.enter_at.is_none_or(|at| at > now.boot.after(most)) {
             self.enter_at = Some(now.boot.after(self.out.random.between(Duration::ZERO, most)));
         }
+    }
+
+    /// `None` if this candidate has nothing to write, or must not write, or finds no place.
+    pub(super) fn due_entry_delay_max(&self) -> Option<Duration> {
+        self.entry_delay_max().filter(|_| self.is_led() && self.wanted_standbys().is_some())
     }
 
     /// `None` if this candidate has nothing to write.
