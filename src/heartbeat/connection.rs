@@ -51,7 +51,7 @@ pub(super) struct Connection {
     filled: usize,
     /// When the current second began, and how many frames came in it.
     second: (Instant, u32),
-    /// Only of a standby. A proxy can keep a connection open whose other side is gone.
+    /// Only of a standby, until the first ping. A deputy must keep its connection through a pause while the store is down.
     receipt_by: Option<time::Instant>,
 }
 
@@ -121,20 +121,15 @@ impl Connection {
             };
             match message {
                 Message::Receipt => {
-                    self.expect_receipt(RECEIPT_TIMEOUT);
+                    self.receipt_by = receipt_by.map(|_| time::Instant::now() + RECEIPT_TIMEOUT);
                     continue;
                 }
-                // A leader that was only paused must still find its deputy.
-                Message::Leader(ping) => self.expect_receipt(ping.promise + RECEIPT_TIMEOUT),
+                Message::Leader(_) => self.receipt_by = None,
                 Message::Standby(StandbyMessage::Offer(_)) => self.send(&Message::Receipt).await?,
                 Message::Standby(StandbyMessage::Promise { .. }) => {}
             }
             events.send(event_of(message).ok_or(End::Invalid)?).await.map_err(|_stopped| End::Closed)?;
         }
-    }
-
-    fn expect_receipt(&mut self, within: Duration) {
-        self.receipt_by = self.receipt_by.map(|by| by.max(time::Instant::now() + within));
     }
 
     async fn send(&mut self, message: &Message) -> io::Result<()> {

@@ -31,7 +31,7 @@ const CONCURRENT_MAX: usize = 256;
 const REPORTS_MAX: usize = 256;
 
 /// A role can change at any time, and a standby writes nothing that would show it. This is every few minutes.
-const KEEP_ALIVES_PER_RIGHTS_CHECK: u64 = 30;
+const KEEP_ALIVES_PER_RIGHTS_CHECK: u32 = 30;
 
 /// Executes effects on etcd and reports events.
 pub struct Etcd {
@@ -49,8 +49,8 @@ pub struct Etcd {
     inbox: mpsc::Receiver<TaskReport>,
     /// Events that were created without a task.
     ready: VecDeque<EtcdEvent>,
-    /// How many were sent. Only counted if this process has a user in etcd, and can become a deputy.
-    keep_alives: Option<u64>,
+    /// How many keep-alives come before the next check of the right to release. `None`: there is no further check.
+    until_rights_check: Option<u32>,
 }
 
 struct StreamHandle {
@@ -92,7 +92,6 @@ impl Etcd {
         if credentials::uses_files(config) {
             tasks.spawn(watch_files(config.clone(), credentials.clone(), reports.clone()));
         }
-        let has_user = config.auth.is_some() || config.tls.as_ref().is_some_and(|tls| tls.client.is_some());
         Ok(Self {
             config: config.clone(),
             keys: Arc::new(ElectionKeys::new(lock_key, identity)),
@@ -106,7 +105,7 @@ impl Etcd {
             reports,
             inbox,
             ready: VecDeque::new(),
-            keep_alives: (has_user && timings.promise().is_some()).then_some(0),
+            until_rights_check: timings.promise().map(|_| 0),
         })
     }
 
@@ -154,10 +153,14 @@ impl Etcd {
         }
     }
 
+    /// A proxy can give this process a user, so each one checks once. Only one with its own login repeats that.
     fn check_rights_if_due(&mut self, endpoint: EndpointId) {
-        let Some(sent) = self.keep_alives else { return };
-        self.keep_alives = Some(sent + 1);
-        if sent.is_multiple_of(KEEP_ALIVES_PER_RIGHTS_CHECK) {
+        let Some(left) = self.until_rights_check else { return };
+        self.until_rights_check = left.checked_sub(1);
+        if left == 0 {
+            let EtcdConfig { auth, tls, .. } = &self.config;
+            let has_login = auth.is_some() || tls.as_ref().is_some_and(|tls| tls.client.is_some());
+            self.until_rights_check = has_login.then_some(KEEP_ALIVES_PER_RIGHTS_CHECK);
             let (endpoint, keys) = (self.endpoint(endpoint), self.keys.clone());
             self.tasks.spawn(async move { calls::check_right_to_release(&endpoint, &keys).await });
         }

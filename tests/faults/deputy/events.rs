@@ -262,6 +262,20 @@ mod slow {
         election.group.wait_for_log("a", "may not write all keys below").map(drop)
     }
 
+    /// The pause is longer than a standby that is not the deputy waits for a receipt.
+    #[tokio::test]
+    async fn a_paused_deputy_goes_on_while_the_store_is_down() -> Result<()> {
+        let mut election = Election::on(Lock::Etcd, None).await?;
+        ["a", "b"].into_iter().try_for_each(|name| election.join(name, |options| options))?;
+        let (lead, deputy) = election.leader_and_deputy()?;
+        election.store.kill()?;
+        election.group.sidecar(&deputy)?.freeze()?;
+        wait_until(Moment::now().after(FAILOVER_TIME * 4));
+        election.group.sidecar(&deputy)?.thaw()?;
+        ensure!(election.group.wait_for_lead_since(Moment::now())?.term == lead.term, "the term has ended");
+        Ok(())
+    }
+
     /// The proxy still takes all bytes, so the kernel sees no fault.
     #[tokio::test]
     async fn a_dismissed_deputy_replaces_a_connection_that_a_proxy_has_stalled() -> Result<()> {

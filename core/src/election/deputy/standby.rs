@@ -149,9 +149,10 @@ impl StandbySide {
         let verdict = pledge.judge(now, leader);
         let is_chosen = matches!(self.called, Some(Called { dial: Dial::Open { is_chosen: true, .. }, .. }));
         let closes = match verdict {
-            Verdict::Stays | Verdict::Ends => false,
+            Verdict::Stays => false,
             Verdict::GivesUp => !Protection::PromiseAfterRelease.is_off(),
-            Verdict::Lapses => true,
+            // The leader has hung up, but a proxy can hide that.
+            Verdict::Ends | Verdict::Lapses => true,
         };
         if closes && is_chosen {
             self.close(now, out);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Dismissal, Effect, NotLeading, Notice, PING_INTERVAL, PublicState};
+use bellwether_core::election::{Dismissal, Effect, HeartbeatEffect, NotLeading, Notice, PING_INTERVAL, PublicState};
 
 use super::stage::{A, B, C, CALL_DELAY, ETCD, K, LEASE, M, MOMENT, P, ROW, SESSION, STORES, Stage, T};
 
@@ -275,4 +275,15 @@ fn a_refused_leader_whose_work_still_stops_keeps_its_lease_and_can_go_on() {
     stage.replicas[A].is_refused = false;
     stage.live(K);
     assert_eq!(stage.replicas[A].view().lead.map(|lead| lead.term), Some(term));
+}
+
+#[test]
+fn a_dismissed_deputy_closes_its_connection_although_no_hang_up_arrives() {
+    for store in STORES {
+        let mut stage = Stage::with_standbys(store, 1);
+        stage.live(T);
+        CUT_OFF(&mut stage, B);
+        stage.live(K);
+        assert!(stage.replicas[B].count(|it| matches!(it, Effect::Heartbeat(HeartbeatEffect::Dial(..)))) > 0);
+    }
 }

@@ -62,6 +62,8 @@ impl RowWorld {
         }
         let failovers = server.failovers(behind.record());
         self.store.elsewhere.server_behind = Some(behind);
+        // A process that an earlier fault has misled may not know enough to notice this server.
+        self.store.elsewhere.ways.iter_mut().for_each(|way| way.behind = None);
         let mut is_any_misled = false;
         for &node in nodes {
             let machine = &self.nodes[node];
