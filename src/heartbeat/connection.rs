@@ -10,7 +10,7 @@ use thiserror::Error;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::time::{self, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::wire::{Codec, Decoded, FRAME_BYTES_MAX, Invalid, Message};
 use crate::clock;
@@ -52,7 +52,7 @@ pub(super) struct Connection {
     /// When the current second began, and how many frames came in it.
     second: (Instant, u32),
     /// Only of a standby, until the first ping. A deputy must keep its connection through a pause while the store is down.
-    receipt_by: Option<time::Instant>,
+    receipt_by: Option<Instant>,
 }
 
 impl Connection {
@@ -73,7 +73,7 @@ impl Connection {
     pub(super) async fn dial(peer: &Peer) -> Result<Self, End> {
         let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&*peer.address)).await;
         let connection = Self::new(stream.map_err(|_elapsed| End::NoConnection)??, Codec::new(peer.key));
-        Ok(Self { receipt_by: Some(time::Instant::now() + RECEIPT_TIMEOUT), ..connection })
+        Ok(Self { receipt_by: Some(clock::now().boot.after(RECEIPT_TIMEOUT)), ..connection })
     }
 
     /// Cancel-safe.
@@ -110,18 +110,18 @@ impl Connection {
         event_of: impl Fn(Message) -> Option<HeartbeatEvent>,
     ) -> Result<Infallible, End> {
         loop {
-            let receipt_by = self.receipt_by;
+            let silence = OptionFuture::from(self.receipt_by.map(|by| sleep(by.since(clock::now().boot))));
             let message = tokio::select! {
                 message = outgoing.recv() => {
                     self.send(&message.ok_or(End::Closed)?).await?;
                     continue;
                 }
                 message = self.receive() => message?,
-                Some(()) = OptionFuture::from(receipt_by.map(sleep_until)) => return Err(End::Silent),
+                Some(()) = silence => return Err(End::Silent),
             };
             match message {
                 Message::Receipt => {
-                    self.receipt_by = receipt_by.map(|_| time::Instant::now() + RECEIPT_TIMEOUT);
+                    self.receipt_by = self.receipt_by.map(|_| clock::now().boot.after(RECEIPT_TIMEOUT));
                     continue;
                 }
                 Message::Leader(_) => self.receipt_by = None,

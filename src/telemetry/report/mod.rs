@@ -163,7 +163,7 @@ impl Reporter {
             Notice::LeaseNotRaisedYet { lease, remaining } => deputy::short_lease(*lease, *remaining, self.lease_ttl),
             Notice::LeaseNotLoweredYet { lease, remaining } => deputy::long_lease(*lease, *remaining),
             Notice::ClaimHindered(why) => {
-                warn!("this candidate does not claim the lock: {}", printable(&why.sentence()))
+                warn!("this candidate does not claim the lock: {}", printable(&why.sentence()));
             }
             Notice::HeartbeatFailed { address, why } => deputy::unreachable(address, why, self.lease_ttl),
             Notice::ReleasingForLeader(leader) => deputy::releasing(leader),
