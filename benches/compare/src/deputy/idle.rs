@@ -57,9 +57,12 @@ pub fn measure(who: Contestant, programs: &Programs, size: usize, has_deputy: bo
     for place in 0..size {
         let (http, mut command) = (free_loopback_address()?, Command::new(&programs.bellwether));
         command.args(["run", "--election", "idle", "--identity", &place.to_string(), "--http", &http.to_string()]);
-        command.args(["--telemetry", "127.0.0.1:0"]).args(store.arguments()).stderr(Stdio::null());
-        if let Some(kubeconfig) = &kubeconfig {
-            command.args(["--pod-label", "off", "--kubeconfig"]).arg(kubeconfig);
+        command.args(["--telemetry", "127.0.0.1:0"]).stderr(Stdio::null());
+        if let Some((kubeconfig, (_, namespace))) = kubeconfig.as_ref().zip(server) {
+            command.args(["--lock", "lease", "--namespace", namespace, "--pod-label", "off", "--kubeconfig"]);
+            command.arg(kubeconfig);
+        } else {
+            command.args(store.arguments());
         }
         if has_deputy {
             let port = free_loopback_address()?.to_string();
