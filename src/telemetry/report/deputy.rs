@@ -68,9 +68,9 @@ pub(super) fn unreachable(address: &str, why: &str, lease_ttl: Duration) {
     warn!(
         address = %printable(address),
         error = why,
-        "the lock has a leader, but this standby cannot reach its heartbeat port. If it is lost and no deputy releases its \
-         lock, nobody leads for up to {}. If it runs, check its --advertise, and firewalls and network policies between \
-         the replicas",
+        "the lock names a leader, but this standby cannot reach its heartbeat port. If the leader and its deputy are \
+         both lost, nobody leads for up to {}. If the leader runs, check its --advertise, and firewalls and network \
+         policies between the replicas",
         HumanDuration(lease_ttl)
     );
 }

@@ -30,7 +30,8 @@ const CONCURRENT_MAX: usize = 256;
 /// task that reports waits.
 const REPORTS_MAX: usize = 256;
 
-/// A role can change at any time, and a standby writes nothing that would show it. This is every few minutes.
+/// A role can change at any time, and a standby writes nothing that would show it. So the check is repeated.
+/// With the default timings, this many keep-alives take a few minutes.
 const KEEP_ALIVES_PER_RIGHTS_CHECK: u32 = 30;
 
 /// Executes effects on etcd and reports events.

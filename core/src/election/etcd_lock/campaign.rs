@@ -236,8 +236,8 @@ impl EtcdLock {
         }
     }
 
-    /// A leader that may not dismiss its deputy could go on renewing. That would double the long lease. It gives up
-    /// early only if it can revoke, because that request is repeated until the login works again.
+    /// etcd can refuse a leader's dismissal of its deputy, and still renew its lease. Nobody would lead for two long
+    /// leases, so that leader gives up early. It does so only by a revoke, which is repeated until the login works.
     fn idle_time_max(&self) -> Duration {
         let is_stuck = self.link.is_in_jeopardy() && self.is_denied() && self.settings.peer().is_some();
         if is_stuck && self.may_revoke() { self.settings.timings.of_standby().lease_ttl() } else { self.lease_ttl() }

@@ -97,7 +97,7 @@ impl RecordLock {
         let Some(most) = self.due_entry_delay_max() else {
             return self.enter_at = None;
         };
-        // It is an unfit deputy until then. The pause after each failure limits the writes.
+        // A refused standby is an unfit deputy until its write succeeds. The pause after each failure limits the writes.
         let most = if self.is_entry_refused { Duration::ZERO } else { most };
         if self.enter_at.is_none_or(|at| at > now.boot.after(most)) {
             self.enter_at = Some(now.boot.after(self.out.random.between(Duration::ZERO, most)));
