@@ -262,16 +262,16 @@ mod slow {
         election.group.wait_for_log("a", "may not write all keys below").map(drop)
     }
 
-    /// The pause is longer than a standby that is not the deputy waits for a receipt.
+    /// The pause is longer than a promise and a standby's wait for a receipt together. The deputy must keep its connection.
     #[tokio::test]
-    async fn a_paused_deputy_goes_on_while_the_store_is_down() -> Result<()> {
+    async fn a_paused_leader_goes_on_while_the_store_is_down() -> Result<()> {
         let mut election = Election::on(Lock::Etcd, None).await?;
         ["a", "b"].into_iter().try_for_each(|name| election.join(name, |options| options))?;
-        let (lead, deputy) = election.leader_and_deputy()?;
+        let (lead, _) = election.leader_and_deputy()?;
         election.store.kill()?;
-        election.group.sidecar(&deputy)?.freeze()?;
+        election.group.sidecar(&lead.name)?.freeze()?;
         wait_until(Moment::now().after(FAILOVER_TIME * 4));
-        election.group.sidecar(&deputy)?.thaw()?;
+        election.group.sidecar(&lead.name)?.thaw()?;
         ensure!(election.group.wait_for_lead_since(Moment::now())?.term == lead.term, "the term has ended");
         Ok(())
     }
