@@ -182,6 +182,12 @@ impl Timings {
         Self { stop_time: Duration::ZERO, ..self }.shortened_to(lease_ttl)
     }
 
+    /// How long a process that ends tries to release its lock. With a deputy the lease is long, and the deputy may be
+    /// stopping too. The first attempt may meet a dead connection.
+    pub(crate) fn last_release_time(&self) -> Duration {
+        self.failover_time.map_or(self.attempt_timeout, |_| self.drain_timeout.max(self.attempt_timeout * 2))
+    }
+
     fn faults(&self) -> Vec<TimingFault> {
         let mut faults = Vec::new();
         if !(LEASE_TTL_MIN..=LEASE_TTL_MAX).contains(&self.lease_ttl) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::lease::LeaseState;
+use super::lease::{LeaseState, LeaseUse};
 use super::watches::Watched;
 use crate::election::contract::LockStatus;
 use crate::election::etcd::{Call, Operation};
@@ -88,7 +88,8 @@ impl EtcdLock {
         }
         match (self.link.status, self.held_lease().map(|lease| lease.id)) {
             (LockStatus::Holding(term), Some(id)) => {
-                self.release_state = ReleaseState::Lock { deadline: self.release_deadline(now, leave) };
+                let patience = if leave { self.attempt_timeout() } else { self.lease_ttl() };
+                self.release_state = ReleaseState::Lock { deadline: now.boot.after(patience) };
                 self.request(now, Call::DeleteLock { create_revision: term.token, lease: id });
             }
             (LockStatus::Unknown | LockStatus::NoTerm, _) | (LockStatus::Holding(_), None) if leave => {
@@ -100,12 +101,15 @@ impl EtcdLock {
 
     /// A process that stays tries until the lease would have expired anyway.
     fn release_deadline(&self, now: ClockReading, leave: bool) -> Instant {
-        now.boot.after(if leave { self.attempt_timeout() } else { self.lease_ttl() })
+        now.boot.after(if leave { self.settings.timings.last_release_time() } else { self.lease_ttl() })
     }
 
     /// Revokes the lease, which releases everything attached to it.
     fn release_with_lease(&mut self, now: ClockReading) {
-        self.release_state = ReleaseState::Lock { deadline: now.boot.after(self.attempt_timeout()) };
+        let may_hold_lock = matches!(self.link.status, LockStatus::Holding(_))
+            || self.held_lease().is_some_and(|lease| lease.usage != LeaseUse::Waiting);
+        let patience = if may_hold_lock { self.settings.timings.last_release_time() } else { self.attempt_timeout() };
+        self.release_state = ReleaseState::Lock { deadline: now.boot.after(patience) };
         if let LeaseState::Granting(..) = self.lease {
             // No key is attached to it yet. If etcd still grants the lease, it expires by itself.
             self.drop_lease();

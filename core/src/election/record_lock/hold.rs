@@ -209,10 +209,11 @@ impl RecordLock {
 
     /// Starts to release the lock. If the process ends, it also leaves the list of standbys.
     pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
+        let last_release_time = self.settings.timings.last_release_time();
         let patience = match leave {
-            true if self.is_recovering() => self.inherited_answers_until.since(now.boot) + self.attempt_timeout(),
-            true if !self.is_held() && !self.is_claiming() => super::LEAVE_TIMEOUT,
-            true => self.attempt_timeout(),
+            true if self.is_recovering() => self.inherited_answers_until.since(now.boot) + last_release_time,
+            true if !self.is_held() && !self.awaits_claim() => super::LEAVE_TIMEOUT,
+            true => last_release_time,
             false => self.lease_ttl(),
         };
         self.release_by = Some(now.boot.after(patience));
@@ -226,10 +227,18 @@ impl RecordLock {
         self.writing.as_ref().is_some_and(|writing| writing.write_kind == WriteKind::Acquire)
     }
 
-    /// Waits for a claim that is under way, because it may still succeed.
+    /// A claim that is under way may still succeed. So may one that has timed out, which matters to a process that ends
+    /// and would leave a deputy's long lease behind.
+    fn awaits_claim(&self) -> bool {
+        let waits_longer =
+            self.link.is_leaving() && self.settings.timings.promise().is_some() && self.refusal.is_none();
+        self.is_claiming() || (waits_longer && self.has_unconfirmed_claim())
+    }
+
     pub(super) fn finish_release_if_done(&mut self) {
         let has_place = self.link.is_leaving() && self.is_listed() && self.may_change_standbys();
-        let is_done = self.is_barred || (!self.is_held() && !self.is_claiming() && !self.is_recovering() && !has_place);
+        let is_done =
+            self.is_barred || (!self.is_held() && !self.awaits_claim() && !self.is_recovering() && !has_place);
         if self.release_by.is_some() && is_done {
             self.finish_release(!self.observed.is_old());
         }

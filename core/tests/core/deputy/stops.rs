@@ -1,4 +1,4 @@
-//! A deputy that is told to stop.
+//! A deputy that is told to stop, and its leader.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use bellwether_core::election::{
     StandbyMessage,
 };
 
-use super::stage::{A, B, C, MOMENT, P, STORES, Stage};
+use super::stage::{A, B, C, K, LEASE, MOMENT, P, ROW, STORES, Stage, T};
 
 /// The default of `--drain-timeout`.
 const DRAIN: Duration = Duration::from_secs(10);
@@ -99,5 +99,53 @@ fn it_waits_for_a_promise_that_is_longer_than_its_own_timings() {
         stage.live(DRAIN * 2 + ATTEMPT);
         stage.replicas[B].hears_no_store = false;
         assert!(stage.live_until(P, |stage| stage.leader() == Some(C)).is_some());
+    }
+}
+
+/// The deputy leaves at the next ping, so only the leader can release.
+#[test]
+fn a_leader_that_stops_with_it_waits_for_the_store() {
+    for (store, is_silent) in STORES.into_iter().flat_map(|store| [(store, false), (store, true)]) {
+        let mut stage = Stage::with_standbys(store, 2);
+        stage.set_reaches_store(A, is_silent);
+        stage.replicas[A].hears_no_store = is_silent;
+        stage.event(B, Event::Stop);
+        stage.event(A, Event::Stop);
+        stage.kill(B);
+        stage.live(DRAIN - ATTEMPT);
+        stage.set_reaches_store(A, true);
+        stage.replicas[A].hears_no_store = false;
+        assert!(stage.live_until(DRAIN, |stage| stage.leader() == Some(C)).is_some(), "{store:?}");
+    }
+}
+
+#[test]
+fn it_does_not_wait_for_a_stopping_leader_without_the_store() {
+    for store in STORES {
+        let mut stage = Stage::with_standbys(store, 1);
+        stage.set_reaches_store(A, false);
+        stage.event(A, Event::Stop);
+        stage.live_until(P + MOMENT * 2, |stage| stage.leader() == Some(B)).expect("the pings end with the term");
+        let has_ended = |stage: &Stage| stage.replicas[A].view().state == PublicState::Stopped;
+        stage.live_until(DRAIN + ATTEMPT, has_ended).expect("it gives the release up");
+    }
+}
+
+#[test]
+fn a_standby_that_stops_releases_a_claim_whose_answer_was_lost() {
+    for store in [LEASE, ROW] {
+        let mut stage = Stage::with_standbys(store, 2);
+        stage.kill(A);
+        stage.kill(B);
+        stage.live(T - K);
+        let holder = |stage: &Stage| stage.store.record().and_then(|record| record.spec.holder.clone());
+        let lost = holder(&stage);
+        stage.replicas[C].hears_no_store = true;
+        stage.live_until(T, |stage| holder(stage) != lost).expect("C claims when the lease is over");
+        stage.live(ATTEMPT);
+        stage.event(C, Event::Stop);
+        stage.live(ATTEMPT);
+        stage.replicas[C].hears_no_store = false;
+        assert!(stage.live_until(DRAIN, |stage| holder(stage).is_none()).is_some(), "{store:?}");
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bellwether_core::election::{
     Event, Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordRequest, SharedRecord,
 };
-use bellwether_core::ids::{OpId, Revision, Server, WatchId};
+use bellwether_core::ids::{OpId, Revision, Server, Uid, WatchId};
 use bellwether_core::time::Instant;
 
 use super::facts::{as_claimed, holder_of};
@@ -43,13 +43,16 @@ impl Delay {
     }
 }
 
+/// One version of one record. A record that was created again can repeat the numbers of the old one.
+type Replaced = (Server, Uid, Revision);
+
 /// What a process has open. It is empty while no process runs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RecordAdapter {
     /// Requests that have not been answered, with the boot time at which the candidate sent them.
     reads: BTreeMap<OpId, Instant>,
-    /// Also with the server and the version that they are for.
-    writes: BTreeMap<OpId, (Instant, Option<(Server, Revision)>)>,
+    /// Also with what they replace.
+    writes: BTreeMap<OpId, (Instant, Option<Replaced>)>,
     pub(crate) watches: BTreeSet<WatchId>,
     /// When it sent its requests of the last second, in true time.
     sent: VecDeque<u64>,
@@ -104,11 +107,12 @@ impl<S: RecordStore> World<S> {
         let (it, sidecars) = (&self.nodes[node], self.store.sidecars());
         let (life, began, me) = (it.life, it.running().turn_began, holder_of(it));
         let adapter = &mut sidecars.adapters[node];
-        let replaces = if let RecordCall::Write(write) = &call { Some((write.server, write.version)) } else { None };
+        let replaces =
+            if let RecordCall::Write(it) = &call { Some((it.server, it.uid.clone(), it.version)) } else { None };
         if call == RecordCall::Read {
             adapter.reads.insert(id, began);
         } else {
-            adapter.writes.insert(id, (began, replaces));
+            adapter.writes.insert(id, (began, replaces.clone()));
         }
         let overdue = |sent: &Instant| sent.after(timeout) <= began;
         let reads = adapter.reads.values().filter(|sent| !overdue(sent)).count();
