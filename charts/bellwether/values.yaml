@@ -508,8 +508,8 @@ sidecar:
   extraVolumeMounts: []
 
 # -- Time for the application and the sidecar to end. Default: 30, or 35 with the leader port
-# The default is 15 for the application + drainTimeout + 5 for the release of the lock. The chart refuses a value that leaves the sidecar
-# too little time.
+# The default is 15 for the application + drainTimeout + 5 for the release of the lock. A long failoverTime raises it.
+# The chart refuses a value that leaves the sidecar too little time.
 terminationGracePeriodSeconds: null
 
 serviceAccount:

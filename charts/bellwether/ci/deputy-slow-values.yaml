@@ -1,0 +1,5 @@
+# A deputy for machines that pause for long.
+lock:
+  kind: lease
+timings:
+  failoverTime: 30s
