@@ -220,6 +220,8 @@ impl RecordJudge {
     /// The store was restored, and counts its versions from there.
     pub(crate) fn restored(&mut self, now: u64) {
         self.facts.restored_at = Some(now);
+        // A limit: the restore also undoes an earlier deletion, so nothing shows the others that they must wait.
+        self.facts.losses.iter_mut().flatten().for_each(|loss| loss.must_wait.clear());
         self.forget_terms();
         self.facts.spec_written.clear();
     }

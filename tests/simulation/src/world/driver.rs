@@ -160,7 +160,7 @@ impl<S: Store> World<S> {
             succession.on_event(node, self.nodes[node].clock.reading(self.now).boot, event.as_ref());
         }
         if let Some(deputies) = &mut self.deputies {
-            deputies.on_event(node, event.as_ref());
+            deputies.on_event(self.now, node, event.as_ref());
         }
         self.nodes[node].handle(self.now, event);
         self.check_succession(node);

@@ -23,7 +23,7 @@ const REST: Duration = Duration::from_secs(15);
 const BLOCKED_REST: Duration = Duration::from_secs(150);
 /// The read, the release and the claim after a promise has ended.
 const FAILOVER_SLACK: Duration = Duration::from_secs(1);
-/// A standby waits this much longer if it is not in a Lease's list, or not at the front of etcd's line.
+/// A standby waits this much longer if it is not in a Lease's list, is not at the front of etcd's line, or has resigned.
 const UNLISTED_SLACK: Duration = Duration::from_millis(2_400);
 /// After an outage etcd elects a leader, and a candidate moves its lease or reads the record.
 const RETURN_SLACK: Duration = Duration::from_secs(4);
@@ -230,7 +230,8 @@ impl<S: Store> World<S> {
         let list = self.store.shared_record().map(|record| &record.note.standbys);
         let is_listed =
             |it: &usize| list.is_none_or(|list| list.iter().any(|one| one.identity == self.nodes[*it].identity));
-        let is_at_front = heirs.iter().any(is_listed) && self.others() != FaultProfile::LongLines;
+        let claims_at_once = |it: &usize| is_listed(it) && self.member(*it).cools_until <= self.now;
+        let is_at_front = heirs.iter().any(claims_at_once) && self.others() != FaultProfile::LongLines;
         let slack = FAILOVER_SLACK + if is_at_front { Duration::ZERO } else { UNLISTED_SLACK };
         let most = Duration::from_nanos(self.nodes[deputy].clock.true_span(promise.failover_time)) + slack;
         let kinds = if self.on_machine_of(leader).len() == 1 { 3 } else { 2 };

@@ -72,6 +72,8 @@ struct Member {
     pace: (u64, u64),
     /// The last renewal that it has seen in a record with a deputy.
     seen_with_deputy: Option<WallTime>,
+    /// When its last cool-down is surely over, in true time.
+    cools_until: u64,
 }
 
 /// What a candidate has sent to the store. Probes of etcd's members and searches for a successor do not count.
@@ -122,7 +124,11 @@ impl Deputies {
             .expect("the default stop time fits")
     }
 
-    pub(super) fn on_event(&mut self, node: usize, event: Option<&Event>) {
+    pub(super) fn on_event(&mut self, now: u64, node: usize, event: Option<&Event>) {
+        if let Some(Event::Resign { cooldown }) = event {
+            // It stands down first, and its clock may be slow.
+            self.members[node].cools_until = self.members[node].cools_until.max(now + nanos(*cooldown * 2));
+        }
         // A write that loses a race is repeated, with or without a deputy.
         if let Some(Event::Record(RecordEvent::Answered { result: Err(error), .. })) = event
             && error.kind == RecordErrorKind::Conflict
@@ -180,6 +186,7 @@ impl<S: Store> World<S> {
                 is_older,
                 key: None,
                 gaps: 0,
+                cools_until: 0,
                 sent,
                 pace: (0, 0),
                 seen_with_deputy: None,
