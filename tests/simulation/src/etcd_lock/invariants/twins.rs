@@ -18,6 +18,9 @@ impl EtcdJudge {
         self.facts.superseded[writer] = None;
         if self.facts.superseded[other].is_none() {
             self.facts.superseded[other] = Some(now);
+            if let Some(lock) = &self.facts.lock {
+                self.facts.superseded_terms.insert((other, lock.create_revision), now);
+            }
             self.forget_promises(other);
         }
     }

@@ -47,9 +47,12 @@ impl<S: Store> World<S> {
                 let state = |world: &Self| (world.leader(), world.tally.transitions.values().sum::<u64>());
                 let before = state(self);
                 self.run_until(self.now + nanos(CALM_AFTER));
+                // A turn publishes its view before it reports the transition.
                 let is_settled = |it: &Node| {
-                    let state = it.process.as_ref().map(|process| process.published.state);
-                    state.is_none_or(|state| matches!(state, PublicState::Leading | PublicState::Standby))
+                    it.process.as_ref().is_none_or(|process| {
+                        process.turn.is_empty()
+                            && matches!(process.published.state, PublicState::Leading | PublicState::Standby)
+                    })
                 };
                 if before.0.is_some() && state(self) == before && self.nodes.iter().all(is_settled) {
                     return;
