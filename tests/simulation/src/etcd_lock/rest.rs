@@ -145,6 +145,9 @@ impl EtcdWorld {
             }
             if self.store.setup.twin != Some(node) {
                 self.after(0, WorldEvent::Starts { node });
+            } else if self.has_deputies() && self.nodes[node].process.is_none() {
+                // The rest of such a run can begin before the planned start.
+                self.nodes[node].is_away = true;
             }
             for member in 0..self.store.setup.cluster.members {
                 self.after(1, EtcdWorldEvent::LinkTurns { node, member });

@@ -289,6 +289,11 @@ impl Node {
             && self.ills == 0
     }
 
+    /// A restarted process tries to register until the lease of the one before has ended.
+    pub(crate) fn waits_for_name(&self) -> bool {
+        self.process.as_ref().is_some_and(|it| it.published.not_leading == Some(NotLeading::IdentityTaken))
+    }
+
     /// Whether a command exists, or a part of it, of this life or an earlier one.
     pub(crate) fn has_live_work(&self) -> bool {
         self.guardians.iter().any(Guardian::is_alive)

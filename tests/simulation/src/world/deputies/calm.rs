@@ -137,8 +137,9 @@ impl<S: Store> World<S> {
 
     fn count_requests(&mut self, leader: usize, span: Duration) -> InvariantResult {
         self.deputies().members.iter_mut().for_each(|member| member.sent = Requests::default());
+        let was_waiting: Vec<bool> = self.nodes.iter().map(Node::waits_for_name).collect();
         self.check_no_gap(leader, span, "nothing");
-        (0..self.nodes.len()).try_for_each(|node| {
+        (0..self.nodes.len()).filter(|node| !was_waiting[*node]).try_for_each(|node| {
             let most = self.requests_without_deputy(node, leader, span);
             rules::a_deputy_costs_no_requests(node, self.member(node).sent, most, span)
         })

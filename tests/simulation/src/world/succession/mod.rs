@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{Call, EtcdEffect};
 use bellwether_core::election::{
-    Effect, Event, HandoverRefusal, LockCheck, LockKind, NotLeading, NotedStandby, Notice, PublicState, Readiness,
-    Reason, RecordCall, RecordEffect, SUCCESSOR_CHECK_TIMEOUT, Settings,
+    Effect, Event, HandoverRefusal, LockCheck, LockKind, NotedStandby, Notice, PublicState, Readiness, Reason,
+    RecordCall, RecordEffect, SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
 use bellwether_core::ids::{Address, Identity, PodRevision, Priority, Protocol};
 use bellwether_core::time::Instant;
@@ -365,11 +365,7 @@ impl<S: Store> World<S> {
 
     fn check_rest(&mut self) {
         self.succession().members.iter_mut().for_each(|member| (member.writes, member.has_moved) = (0, false));
-        // A restarted process tries to register until the lease of the one before has ended.
-        let waits = |it: &Node| {
-            it.process.as_ref().is_some_and(|it| it.published.not_leading == Some(NotLeading::IdentityTaken))
-        };
-        let was_waiting: Vec<bool> = self.nodes.iter().map(waits).collect();
+        let was_waiting: Vec<bool> = self.nodes.iter().map(Node::waits_for_name).collect();
         self.run_for(REST, |_| false);
         let (leader, Succession { lock, members, .. }) = (self.leader(), self.succession());
         let (lock, members) = (*lock, members.clone());
