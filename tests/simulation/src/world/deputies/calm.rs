@@ -111,7 +111,10 @@ impl<S: Store> World<S> {
         let sessions =
             self.best_deputies(leader).into_iter().map(|it| self.nodes[it].timings.of_sessions().lease_ttl());
         let penalty = Duration::from_nanos(self.deputies.as_ref()?.slow_until.saturating_sub(self.now));
-        let most = NAMED_WITHIN.max(sessions.max()? + DIALED_WITHIN) + penalty;
+        // Behind a front of one, a standby leaves out one read of the line for every four other candidates.
+        let left_out = if self.others() == FaultProfile::LongLines { (self.nodes.len() - 1) / 4 } else { 0 };
+        let reads = 1 + u32::try_from(left_out).ok()?;
+        let most = NAMED_WITHIN.max(sessions.max()? * reads + DIALED_WITHIN) + penalty;
         // Two processes may have the name that the store shows.
         let named = |world: &Self| {
             let name = &world.nodes[world.deputy()?].identity;
