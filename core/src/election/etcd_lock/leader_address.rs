@@ -21,6 +21,14 @@ fn has_same_holder(earlier: &LockKey, later: &LockKey) -> bool {
         && (earlier.lease == later.lease || is_moved)
 }
 
+fn key_of<'a>(lock: &LockKey, keys: &'a [CandidateKey]) -> Option<&'a CandidateKey> {
+    keys.iter().find(|key| key.identity == lock.holder && key.lease == lock.lease)
+}
+
+fn address_in(key: &CandidateKey) -> Option<Address> {
+    key.record.as_ref()?.address.clone()
+}
+
 impl EtcdLock {
     pub(in crate::election) fn leader_address(&self) -> Option<&Address> {
         match (&self.leader_address, self.observed_lock.lock()?) {
@@ -45,24 +53,30 @@ impl EtcdLock {
             }
             Some(LeaderAddress::Asked(of)) if has_same_holder(of, &lock) => {}
             // A read for an earlier term of the same candidate may not show its key of this term.
-            _ => self.pending.give_up(Operation::Find),
+            _ => {
+                self.pending.give_up(Operation::Find);
+                self.leader_address = Some(LeaderAddress::Asked(lock.clone()));
+            }
         }
-        self.request(now, Call::Find { only: Some(lock.holder.clone()) });
-        self.leader_address = Some(LeaderAddress::Asked(lock));
+        self.request(now, Call::Find { only: Some(lock.holder) });
     }
 
     /// Takes the address from keys that were read, if the leader's is among them.
     pub(super) fn note_leader_address(&mut self, keys: &[CandidateKey]) {
         let Some(lock) = self.observed_lock.lock() else { return };
-        if let Some(key) = keys.iter().find(|key| key.identity == lock.holder && key.lease == lock.lease) {
-            let address = key.record.as_ref().and_then(|record| record.address.clone());
-            self.leader_address = Some(LeaderAddress::Read(lock.clone(), address));
+        if let Some(key) = key_of(lock, keys) {
+            self.leader_address = Some(LeaderAddress::Read(lock.clone(), address_in(key)));
         }
     }
 
     /// A leader without a candidate key is another program, and has no address.
     pub(super) fn on_leader_found(&mut self, now: ClockReading, keys: &[CandidateKey]) {
-        self.leader_address = self.observed_lock.lock().map(|lock| LeaderAddress::Read(lock.clone(), None));
+        // The watch may have shown a move that the leader made after this read.
+        let address = match &self.leader_address {
+            Some(LeaderAddress::Asked(asked)) => key_of(asked, keys).and_then(address_in),
+            Some(LeaderAddress::Read(..)) | None => None,
+        };
+        self.leader_address = self.observed_lock.lock().map(|lock| LeaderAddress::Read(lock.clone(), address));
         self.note_leader_address(keys);
         let is_of_later_lease =
             |key: &CandidateKey, lock: &LockKey| key.lease != lock.lease && key.mod_revision > lock.mod_revision;
