@@ -89,6 +89,10 @@ impl EtcdWorld {
             Some(backup) => self.store.cluster.restore(self.now, backup),
             None => self.store.cluster.wipe(self.now),
         }
+        // The backup may be from just after an operator had deleted the key `held`.
+        if let Some(lock) = self.store.cluster.lock().filter(|_| self.store.cluster.vetoes().held.is_none()) {
+            self.store.judge.record_exposure(lock.create_revision, false);
+        }
         self.note("etcd: the store is back, with less than it had");
     }
 }

@@ -35,15 +35,16 @@ impl EtcdJudge {
         }
         let mut rightful = Vec::new();
         for one in alive(nodes) {
-            let superseded = self.facts.superseded_terms.get(&(one.node, one.term.token)).copied();
-            let taken_away = self.facts.taken_away.get(&one.term.token).copied();
-            let until = self.facts.superseded[one.node].or(taken_away).or(superseded);
+            let was_superseded = self.facts.superseded_terms.contains(&(one.node, one.term.token))
+                && nodes[one.node].running_work() != Some(one.term);
+            let is_judged = now > nodes[one.node].guest_excused_until && !was_superseded;
+            let until = self.facts.superseded[one.node].or_else(|| self.facts.taken_away.get(&one.term.token).copied());
             if let Some(taken) = until {
                 work_ends_with_the_report_and_the_stop_time(now, one, taken, &nodes[one.node])?;
-                if now > nodes[one.node].guest_excused_until && superseded.is_none() {
+                if is_judged {
                     self.nobody_leads_beside_a_protected_command(one)?;
                 }
-            } else if now > nodes[one.node].guest_excused_until {
+            } else if is_judged {
                 rightful.push(one);
             }
         }

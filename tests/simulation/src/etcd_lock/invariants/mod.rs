@@ -36,8 +36,8 @@ pub(crate) struct EtcdFacts {
     twin: Option<usize>,
     /// Since when another process of the same candidate has used this one's lease.
     superseded: Vec<Option<u64>>,
-    /// The same by candidate and term. Its command may still be ending when it has registered again.
-    superseded_terms: BTreeMap<(usize, Revision), u64>,
+    /// The candidates and terms that this has happened to. The command may still be ending when its candidate registers again.
+    superseded_terms: BTreeSet<(usize, Revision)>,
     lock: Option<LockKey>,
     /// That of the store, at the last check.
     revision: Revision,
@@ -89,7 +89,7 @@ impl EtcdJudge {
             layout,
             twin,
             superseded: vec![None; candidates],
-            superseded_terms: BTreeMap::new(),
+            superseded_terms: BTreeSet::new(),
             lock: None,
             revision: Revision(0),
             leases: BTreeMap::new(),
@@ -199,7 +199,7 @@ impl EtcdJudge {
     pub(crate) fn record_process_start(&mut self, node: usize) {
         self.facts.reported_end[node] = None;
         self.facts.superseded[node] = None;
-        self.facts.superseded_terms.retain(|(other, _), _| *other != node);
+        self.facts.superseded_terms.retain(|(other, _)| *other != node);
         self.facts.exposed.end_stay(node);
     }
 

@@ -19,7 +19,7 @@ impl EtcdJudge {
         if self.facts.superseded[other].is_none() {
             self.facts.superseded[other] = Some(now);
             if let Some(lock) = &self.facts.lock {
-                self.facts.superseded_terms.insert((other, lock.create_revision), now);
+                self.facts.superseded_terms.insert((other, lock.create_revision));
             }
             self.forget_promises(other);
         }
