@@ -40,6 +40,9 @@ WHAT ?= election
 FAULT_PROFILE ?= $(WEATHER)
 LEAVE_OUT ?=
 CONTROL ?=
+# The two commits that `make same-behaviour` compares. An empty COMMIT is the working tree.
+BASE ?= HEAD
+COMMIT ?=
 
 # The part of the mutants that `make mutants` tries: 0/40 is the first of 40. Empty: all, which takes hours.
 SHARD ?=
@@ -115,6 +118,11 @@ simulate: ## Simulate elections on all cores, or WHAT=once|locks|shards (SEEDS=1
 	  $(if $(CONTROL),--features sabotage) -- '$(WHAT)' $(if $(SEED),--seed '$(SEED)',--seeds '$(SEEDS)') \
 	  $(if $(LOCK),--lock '$(LOCK)') $(if $(FAULT_PROFILE),--profile '$(FAULT_PROFILE)') $(if $(LEAVE_OUT),--leave-out '$(LEAVE_OUT)') \
 	  $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
+
+.PHONY: same-behaviour
+same-behaviour: SEEDS = 50
+same-behaviour: ## Prove a refactoring of the core: all simulated runs must equal those of BASE=HEAD (COMMIT=…: instead of the working tree)
+	@scripts/same-behaviour.sh '$(SEEDS)' '$(BASE)' '$(COMMIT)'
 
 .PHONY: search-locks
 search-locks: ## Search all states of two processes and one lock, within bounds (ONLY=failover: one bound; CONTROL=no-rewrite)

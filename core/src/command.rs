@@ -46,7 +46,7 @@ impl MaxRun {
 }
 
 /// When a command must be stopped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct StopTimes {
     /// It gets SIGTERM then.
     pub until: Until,
@@ -66,7 +66,7 @@ pub enum CommandEnd {
 }
 
 /// What the caller must do.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CommandAction<Request, Grant, Notice, Result> {
     /// Send this request in place of the open one, and pass its reply to [`CommandMachine::handle_reply`].
     Ask(Request),

@@ -126,7 +126,7 @@ text!(
 );
 
 /// Where other sidecars reach the leader port of a candidate. The election only passes it on.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Address {
     host_and_port: Arc<str>,
     /// What that port speaks.
@@ -148,7 +148,7 @@ impl Address {
 }
 
 /// `--forward-protocol`
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Protocol {
     /// The port routes each connection.
     Tcp,

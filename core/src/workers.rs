@@ -17,7 +17,7 @@ pub const WORKER_TIMEOUT: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Whether a replica has a worker.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Worker {
     /// Nothing shows that the application has one: it names no owner, or asks only now and then.
     #[default]
@@ -31,7 +31,7 @@ pub enum Worker {
 }
 
 /// How the last worker has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum WorkerLoss {
     /// It has reported that its work failed.

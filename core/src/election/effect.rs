@@ -13,7 +13,7 @@ use crate::ids::{Identity, OpId, Term};
 use crate::time::{Instant, Until};
 
 /// One thing that the driver must do.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub enum Effect {
     /// Communicate with etcd.
     Etcd(EtcdEffect),
@@ -62,7 +62,7 @@ pub enum Effect {
 }
 
 /// The role that a candidate's pod must show.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Publication {
     /// Comes back in `Event::Published`.
     pub id: OpId,
@@ -71,7 +71,7 @@ pub struct Publication {
 }
 
 /// The role of a candidate, for clients that route by it. It gives no right to lead: only the view's `until` does.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
     /// Neither leader nor follower: it is starting, in jeopardy, standing down or an observer.
     Unknown,

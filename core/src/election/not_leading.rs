@@ -13,7 +13,7 @@ const STORE_RESET: &str = "the store of the lock was wiped or restored; stop all
                            --epoch. But if a former primary of PostgreSQL answers, stop only that server";
 
 /// Why a candidate does not lead, for `/status` and the table of `bellwether status`.
-#[derive(Clone, Debug, PartialEq, Eq, IntoStaticStr, VariantNames)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, IntoStaticStr, VariantNames)]
 #[strum(serialize_all = "snake_case")]
 pub enum NotLeading {
     /// It is starting.

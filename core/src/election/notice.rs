@@ -16,7 +16,7 @@ use crate::ids::{ClusterId, EndpointId, Epoch, Identity, LeaseId, Revision, Term
 use crate::workers::WorkerLoss;
 
 /// Something worth a log line, a metric, or both.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub enum Notice {
     /// The candidate changed its state.
     Transition {

@@ -14,7 +14,7 @@ const NOT_READY_DELAY: Duration = Duration::from_millis(400);
 const JOB_DELAY: Duration = Duration::from_secs(3);
 
 /// What a candidate says about its pod.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Readiness {
     /// Nothing: it has no pod, cannot read it, or is of an older version.
     #[default]

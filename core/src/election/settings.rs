@@ -171,7 +171,7 @@ impl Recovery {
 }
 
 /// The saved state: what the next process needs to resume a term after this process has died.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Memory {
     /// What the process held.
     pub held: Held,
@@ -202,7 +202,7 @@ impl Memory {
 }
 
 /// What a process holds in its store.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Held {
     /// A lease in etcd, to which the lock key is attached.
     EtcdLease {

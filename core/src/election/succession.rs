@@ -41,7 +41,7 @@ pub(super) struct Standby {
 }
 
 /// The answer to [`Event::HandOver`](super::Event::HandOver).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HandoverAnswer {
     /// The number of that request.
     pub request: u64,
@@ -50,7 +50,7 @@ pub struct HandoverAnswer {
 }
 
 /// Why a leader does not hand over to a candidate.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum HandoverRefusal {
     /// This candidate does not lead.
     NotLeading,

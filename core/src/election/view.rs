@@ -15,7 +15,7 @@ use crate::time::{ClockReading, Instant, Until, WallTime};
 use crate::workers::Worker;
 
 /// A snapshot of the candidate, with everything that is needed to answer a request at any later instant.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub struct View {
     /// Grows with every published change.
     pub version: u64,
@@ -69,7 +69,7 @@ pub struct View {
 pub const RECENT_TERMS_MAX: usize = 16;
 
 /// The right to answer 200 on `/leader`, with its end.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Hash)]
 pub struct Lead {
     /// The term that the answers name.
     pub term: Term,
@@ -179,7 +179,7 @@ pub enum PublicState {
 }
 
 /// The leader as this candidate knows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct KnownLeader {
     /// Its name, as the lock shows it.
     pub identity: Identity,
@@ -188,7 +188,7 @@ pub struct KnownLeader {
 }
 
 /// The standby that releases the lock if the leader falls silent.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DeputyView {
     /// Its name.
     pub identity: Identity,
@@ -238,7 +238,7 @@ impl DeputyState {
 }
 
 /// Whether the store of the lock answers: etcd, or the API server of Kubernetes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum StoreContact {
     /// No answer yet since the start.
@@ -250,7 +250,7 @@ pub enum StoreContact {
 }
 
 /// A candidate of the election, as of the last observation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CandidateView {
     /// Its identity.
     pub identity: Identity,
@@ -267,7 +267,7 @@ pub struct CandidateView {
 }
 
 /// A term that this sidecar has seen.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RecentTerm {
     /// The leader and its term.
     pub leader: KnownLeader,
@@ -276,7 +276,7 @@ pub struct RecentTerm {
 }
 
 /// An endpoint's health, as the candidate judges it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EndpointView {
     /// The result of the last request to it.
     pub health: EndpointHealth,
@@ -285,7 +285,7 @@ pub struct EndpointView {
 }
 
 /// The health of an endpoint, by the last request to it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum EndpointHealth {
     /// It has neither answered nor failed yet.
     Unknown,

@@ -94,7 +94,7 @@ impl UnknownStartReason {
 }
 
 /// How a run ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Ending {
     /// By itself, with this exit code.
     Exited(u8),

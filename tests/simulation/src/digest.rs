@@ -1,86 +1,87 @@
-//! One number for all effects of many runs. A change of the core that must not change its behaviour must not change
-//! this number.
+//! One number for everything that the state machines have done: the time and the machine of each turn, each published
+//! view, and each effect. A refactoring must not change this number.
+//!
+//! The digest hashes values and not their names, so a renamed type, field or variant keeps it.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::hash::{Hash, Hasher};
 
 use bellwether_core::election::Effect;
 
-/// A digest of effects. The order of the effects in a run counts. The order of the runs does not.
+/// The digest of one run or of many. The order within a run counts. The order of the runs does not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct EffectsDigest {
+pub struct Digest {
     sum: u64,
     /// Log lines of the current turn. Their order does not count, neither among themselves nor relative to requests:
     /// the driver writes them after it has sent all requests of the turn.
     log_lines: u64,
 }
 
-impl EffectsDigest {
-    pub(crate) fn note(&mut self, effect: &Effect) {
+impl Digest {
+    pub(crate) fn note(&mut self, value: &impl Hash) {
+        self.sum = StableHasher::of(self.sum, value);
+    }
+
+    pub(crate) fn note_effect(&mut self, effect: &Effect) {
         if let Effect::Tell(_) = effect {
-            self.log_lines = self.log_lines.wrapping_add(Fnv::of(0, effect));
+            self.log_lines = self.log_lines.wrapping_add(StableHasher::of(0, effect));
         } else {
-            self.note_in_order(effect);
+            self.note(effect);
         }
     }
 
-    /// Notes an effect of any of the state machines.
-    pub(crate) fn note_in_order(&mut self, effect: &impl fmt::Debug) {
-        self.sum = Fnv::of(self.sum, effect);
-    }
-
-    /// The same for an effect that can be hashed, which is much faster than to print it.
-    pub(crate) fn note_hashed(&mut self, effect: &impl Hash) {
-        let mut hash = Fnv(Fnv::BASIS ^ self.sum);
-        effect.hash(&mut hash);
-        self.sum = hash.finish();
-    }
-
-    pub(crate) fn end_turn(&mut self) {
-        self.sum = self.sum.rotate_left(7) ^ std::mem::take(&mut self.log_lines);
+    pub(crate) fn end_turn(&mut self, now: u64, node: usize) {
+        let log_lines = std::mem::take(&mut self.log_lines);
+        self.note(&(now, node, log_lines));
     }
 
     /// Adds the digest of another run.
     pub(crate) const fn add(&mut self, other: Self) {
-        self.sum = self.sum.wrapping_add(other.sum).wrapping_add(other.log_lines);
+        self.sum = self.sum.wrapping_add(other.value());
+    }
+
+    const fn value(self) -> u64 {
+        self.sum.wrapping_add(self.log_lines)
     }
 }
 
-impl fmt::Display for EffectsDigest {
+impl fmt::Display for Digest {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(to, "{:016x}", self.sum)
+        write!(to, "{:016x}", self.value())
     }
 }
 
-/// FNV-1a, because std's hashers may give other numbers with the next compiler.
-struct Fnv(u64);
+/// The hashers of std may give other numbers with the next compiler.
+struct StableHasher(u64);
 
-impl Fnv {
-    const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
-    const PRIME: u64 = 0x0100_0000_01b3;
+impl StableHasher {
+    /// It is odd, so a multiplication loses nothing, and its bits are evenly spread: 2⁶⁴ divided by the golden ratio.
+    const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
-    fn of(before: u64, effect: &impl fmt::Debug) -> u64 {
-        let mut hash = Self(Self::BASIS ^ before);
-        write!(hash, "{effect:?}").expect("writing to the hash cannot fail");
-        hash.0
+    fn of(before: u64, value: &impl Hash) -> u64 {
+        let mut hasher = Self(before ^ Self::FACTOR);
+        value.hash(&mut hasher);
+        hasher.0
     }
 }
 
-impl Hasher for Fnv {
+impl Hasher for StableHasher {
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
-            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(Self::PRIME);
+            self.write_u64(u64::from(*byte));
         }
+    }
+
+    fn write_u64(&mut self, word: u64) {
+        let product = (self.0 ^ word).wrapping_mul(Self::FACTOR);
+        self.0 = product ^ (product >> 32);
+    }
+
+    fn write_usize(&mut self, word: usize) {
+        self.write_u64(word as u64);
     }
 
     fn finish(&self) -> u64 {
         self.0
-    }
-}
-
-impl fmt::Write for Fnv {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.write(text.as_bytes());
-        Ok(())
     }
 }

@@ -31,6 +31,6 @@ mod trace;
 mod world;
 
 pub use clock::{MachineClock, nanos};
-pub use digest::EffectsDigest;
+pub use digest::Digest;
 pub use play::{run, turn_off};
 pub use scenario::{Control, FaultProfile, Lock, RunOutcome, RunTally, Scenario, Simulated, Violation};

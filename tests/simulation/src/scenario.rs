@@ -9,7 +9,7 @@ use bellwether_core::model::VersionPart;
 use bellwether_core::protections::Protection;
 use clap::ValueEnum;
 
-use crate::digest::EffectsDigest;
+use crate::digest::Digest;
 
 /// Which part of the product a run plays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -270,8 +270,8 @@ pub struct RunTally {
     /// The longest time for which two candidates answered 200, where a limited overlap is allowed. With a Lease: a
     /// candidate and a program that uses client-go.
     pub overlap: Duration,
-    /// A digest of all effects of the state machines.
-    pub effects: EffectsDigest,
+    /// A digest of all turns, views and effects.
+    pub digest: Digest,
 }
 
 impl RunTally {

@@ -8,7 +8,7 @@ use super::keys::{CandidateRecord, HeldKey};
 use crate::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, Revision, StreamId, WatchId};
 
 /// One thing that the adapter must do with etcd.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 #[expect(clippy::large_enum_variant, reason = "each value is carried out at once, and none is kept")]
 pub enum EtcdEffect {
     /// Send one request to this endpoint, once. Report its result with `EtcdEvent::Answered`, also if it fails.
@@ -45,7 +45,7 @@ pub enum EtcdEffect {
 }
 
 /// One unary call to etcd.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub struct Request {
     /// `EtcdEvent::Answered` contains this id.
     pub id: OpId,
@@ -63,7 +63,7 @@ pub struct Request {
 /// announcement is `<lock key>/announced`. In a queue, my key is `<lock key>/<lease in hexadecimal>`, and "the lock
 /// key" is the oldest of these keys. `Observe`, `Claim` and `Confirm` also read the [`Vetoes`](super::Vetoes), in the
 /// same transaction.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub enum Call {
     /// Read the maintenance status: which server answers, its version and its alarms.
     Probe,
@@ -369,7 +369,7 @@ pub enum Operation {
 
 /// What protects a leader whose lock key somebody deletes. The claim also requires that the key `held` is missing, and
 /// that my candidate key exists with its lease. It creates `held` with that lease.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ClaimGuard {
     /// The `create_revision` of my candidate key.
     pub place: Revision,
@@ -378,7 +378,7 @@ pub struct ClaimGuard {
 }
 
 /// The keys that a move attaches to a new lease. There is at least one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MovedKeys {
     /// The `create_revision` and the `mod_revision` of the lock key. `None` for a standby, and in a queue.
     pub lock: Option<(Revision, Revision)>,
@@ -387,7 +387,7 @@ pub struct MovedKeys {
 }
 
 /// A place in the line, and which other candidates to read to find out who claims directly before it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Place {
     /// The `create_revision` of my candidate key. The [`FRONT_SIZE`](super::FRONT_SIZE) candidates that registered
     /// directly before it are read (`max_create_revision = at − 1`, newest first).
@@ -406,7 +406,7 @@ pub const CANDIDATES_LISTED_MAX: usize = 32;
 pub const CANDIDATES_FOUND_MAX: usize = 4000;
 
 /// What a watch is on.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum WatchTarget {
     /// The lock key.
     Lock,

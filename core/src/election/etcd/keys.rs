@@ -21,7 +21,7 @@ pub struct LockKey {
 }
 
 /// The key `<lock key>/held` as etcd shows it. It stays when somebody deletes the lock key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct HeldKey {
     /// The lease it is attached to.
     pub lease: Option<LeaseId>,
@@ -111,7 +111,7 @@ impl CandidateKey {
 }
 
 /// What a candidate key holds, as JSON with `"version": 1`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CandidateRecord {
     /// `--epoch` of that candidate.
     pub epoch: Epoch,

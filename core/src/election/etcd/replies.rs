@@ -102,7 +102,7 @@ pub struct Answer {
 }
 
 /// etcd's alarms, raised until an operator disarms them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Alarms {
     /// NOSPACE: the quota is used up. Leases live on, but nothing can be written.
     pub no_space: bool,

@@ -7,7 +7,7 @@ use super::shared::{Holder, RecordNote, RecordSpec, SharedRecord};
 use crate::ids::{OpId, Revision, Server, Uid, WatchId};
 
 /// What the driver must do for the lock.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub enum RecordEffect {
     /// Send this request once. Report the result with `RecordEvent::Answered`, also if it failed.
     Request(RecordRequest),
@@ -64,7 +64,7 @@ pub enum RecordEvent {
 }
 
 /// One request about the record.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub struct RecordRequest {
     /// Comes back in `RecordEvent::Answered`.
     pub id: OpId,
@@ -75,7 +75,7 @@ pub struct RecordRequest {
 }
 
 /// The kinds of requests.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub enum RecordCall {
     /// Read the record and the current version of the store. Never from a cache that may be outdated.
     Read,
@@ -86,7 +86,7 @@ pub enum RecordCall {
 }
 
 /// What to create, and on what condition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RecordCreation {
     /// The server on which the record was missing. No other may carry out this call.
     pub server: Server,
@@ -104,7 +104,7 @@ impl RecordCreation {
 }
 
 /// What to write, and on what condition.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub struct RecordWrite {
     /// The uid that the record must still have. Without it, a late write would create a deleted record again.
     pub uid: Uid,
@@ -163,7 +163,7 @@ pub enum RecordAnswer {
 }
 
 /// Why a request or a watch failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RecordError {
     /// Decides how the candidate reacts.
     pub kind: RecordErrorKind,
@@ -188,7 +188,7 @@ impl RecordError {
 }
 
 /// The kinds of failure that are handled differently.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RecordErrorKind {
     /// Another client was faster: the record has another version, or exists already. Or another server got the call.
     Conflict,

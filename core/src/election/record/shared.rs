@@ -42,7 +42,7 @@ impl Server {
 }
 
 /// The part that all clients understand. If it does not change for its `duration`, the lock has expired.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RecordSpec {
     /// `holderIdentity`; `None` when it is missing or empty.
     pub holder: Option<Holder>,
@@ -102,7 +102,7 @@ impl fmt::Display for Holder {
 
 /// What only Bellwether reads. In a Lease it is an annotation. Other programs do not change that when they take the
 /// lock, so it also names the holder of its term.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RecordNote {
     /// The term of the last holder that was a Bellwether sidecar.
     pub term: Option<NotedTerm>,
@@ -115,7 +115,7 @@ pub struct RecordNote {
 }
 
 /// The record has named leases of different length lately.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LeaseChange {
     /// No holder leads for longer than this.
     pub shortest: Duration,
@@ -126,7 +126,7 @@ pub struct LeaseChange {
 }
 
 /// A term that a sidecar leads.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NotedTerm {
     /// Its leader. The term is over when the record has another holder.
     pub holder: Holder,
@@ -177,7 +177,7 @@ impl NotedTerm {
 }
 
 /// The candidate that is to lead next.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NotedSuccessor {
     /// Its name.
     pub identity: Identity,
@@ -186,7 +186,7 @@ pub struct NotedSuccessor {
 }
 
 /// A standby that claims before all candidates that are not listed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NotedStandby {
     /// Its name.
     pub identity: Identity,

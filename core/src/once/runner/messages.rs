@@ -73,7 +73,7 @@ pub enum CommandOutcome {
 }
 
 /// What the runner asks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RunnerRequest {
     /// Whether to start or to go on, with [`super::Runner::ask`].
     Start,
@@ -97,7 +97,7 @@ pub enum RunnerReply {
 pub type RunnerAction = CommandAction<RunnerRequest, (), RunnerWarning, OnceResult>;
 
 /// What went wrong with the run of this start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RunnerWarning {
     /// The command was stopped, because its run could not be renewed in time.
     NotRenewed,
@@ -114,7 +114,7 @@ pub enum RunnerWarning {
 }
 
 /// The result of `bellwether once`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum OnceResult {
     /// Another start has the run.
     Elsewhere,

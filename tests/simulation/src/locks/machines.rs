@@ -175,9 +175,9 @@ impl World<'_> {
         let Some(process) = &mut self.machines[at].process else { return Ok(()) };
         let effects = process.step(reading, event)?;
         self.tally.turns += 1;
+        self.tally.digest.note(&(self.now, at, process.locks.counts(), &effects));
         self.set_timer(at);
         for effect in effects {
-            self.tally.effects.note_hashed(&effect);
             self.note_turn(format_args!("p{at} > {effect:?}"));
             match effect {
                 LockEffect::Call(call) => self.send(at, call),

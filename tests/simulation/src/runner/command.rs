@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::{ArgGroup, CommandFactory as _, Parser, error::ErrorKind};
+use clap::{ArgGroup, CommandFactory as _, Parser, ValueEnum as _, error::ErrorKind};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
@@ -57,6 +57,10 @@ struct SimulateArguments {
     /// Do not search for the fewest faults that break the same invariant.
     #[arg(long)]
     no_shrink: bool,
+    /// Print only the digest of each run, for all worlds, locks and fault profiles. `make same-behaviour` compares two
+    /// such lists.
+    #[arg(long, conflicts_with_all = ["what", "seed", "lock", "profile", "bare", "control", "whole_trace", "jobs"])]
+    digests: bool,
     /// How many runs to play at the same time. Default: the number of cores.
     #[arg(long, value_name = "NUMBER")]
     jobs: Option<NonZeroUsize>,
@@ -155,6 +159,10 @@ fn trial_named(name: &str, what: Simulated, lock: Option<Lock>) -> Result<Contro
 /// invariants held.
 pub fn command() -> ExitCode {
     let arguments = SimulateArguments::parse();
+    if let Some(seeds) = arguments.seeds.clone().filter(|_| arguments.digests) {
+        list_digests(&seeds);
+        return ExitCode::SUCCESS;
+    }
     let refuse = |why: String| SimulateArguments::command().error(ErrorKind::ValueValidation, why).exit();
     let batches = arguments.batches().unwrap_or_else(refuse);
     let stop = stopped_by_signals();
@@ -170,6 +178,20 @@ pub fn command() -> ExitCode {
         }
     }
     ExitCode::SUCCESS
+}
+
+/// Each line has the command that plays a run, and the run's digest. A violation does not end the list.
+fn list_digests(seeds: &Range<u64>) {
+    for &what in Simulated::value_variants() {
+        for &lock in what.locks() {
+            for profile in what.profiles(lock) {
+                for seed in seeds.clone() {
+                    let scenario = Scenario { what, ..Scenario::of_seed(lock, seed, profile) };
+                    say(format!("{}  # {}", scenario.command(), run(&scenario).tally.digest));
+                }
+            }
+        }
+    }
 }
 
 /// The first signal ends the batch and prints the figures so far. A second one ends the program at once.
@@ -205,6 +227,6 @@ fn replay(batch: &Batch, whole_trace: bool) -> Summary {
             report::trace(&trace, whole_trace);
         }
     }
-    say(format!("digest of all effects: {}", summary.total().effects));
+    say(format!("digest: {}", summary.total().digest));
     summary
 }

@@ -69,7 +69,7 @@ pub(super) fn figures(batch: &Batch, summary: &Summary) {
     if is_election {
         leaders(batch.first.lock, summary);
     }
-    figure("digest of all effects", total.effects.to_string());
+    figure("digest", total.digest.to_string());
     for (heading, numbers) in [("Faults by kind", &total.faults), ("Events", &total.counts)] {
         if !numbers.is_empty() {
             say(format!("\n{heading}"));

@@ -89,5 +89,5 @@ fn add(sum: &mut RunTally, one: &RunTally) {
     }
     sum.leaderless_after_heal = sum.leaderless_after_heal.max(one.leaderless_after_heal);
     sum.overlap = sum.overlap.max(one.overlap);
-    sum.effects.add(one.effects);
+    sum.digest.add(one.digest);
 }

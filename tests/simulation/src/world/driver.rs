@@ -66,6 +66,7 @@ impl<S: Store> World<S> {
             settings = deputies.add_to(node, settings);
         }
         self.nodes[node].start(self.now, settings);
+        self.note_view(node);
         self.schedule_first_app_check(node);
         self.pod_is_read(node);
         self.worker_starts(node);
@@ -211,7 +212,9 @@ impl<S: Store> World<S> {
         let Some(process) = &mut it.process else { return };
         match process.turn.pop_front() {
             Some(TurnStep::Publish) => {
-                it.publish();
+                if it.publish() {
+                    self.note_view(node);
+                }
                 S::view_is_published(self, node);
             }
             Some(TurnStep::Effects) => {
@@ -236,6 +239,14 @@ impl<S: Store> World<S> {
         }
     }
 
+    fn note_view(&mut self, node: usize) {
+        let view = &self.nodes[node].running().published;
+        self.tally.digest.note(&(self.now, node, view));
+        if self.traces_turns {
+            self.note(format!("{node} publishes {view:?}"));
+        }
+    }
+
     fn end_turn(&mut self, node: usize) {
         let number = self.rearm(node);
         let it = &self.nodes[node];
@@ -257,14 +268,7 @@ impl<S: Store> World<S> {
         while let Some(effect) = self.nodes[node].process.as_mut().and_then(|process| process.candidate.poll_effect()) {
             // A leader may hang up on all its callers at once. `messages_are_paced` limits the heartbeat.
             count += usize::from(!matches!(effect, Effect::Heartbeat(_)));
-            match &effect {
-                // Each ping causes these, and printing them would take much of a run's time.
-                Effect::Heartbeat(effect) => self.tally.effects.note_hashed(effect),
-                Effect::ExtendWork { until, .. } if self.has_deputies() => {
-                    self.tally.effects.note_hashed(&until.boot().nanos());
-                }
-                _ => self.tally.effects.note(&effect),
-            }
+            self.tally.digest.note_effect(&effect);
             let releases_lock = releases_lock(&effect);
             self.carry_out_one(node, effect);
             if releases_lock && let Some(rest) = self.nodes[node].dies_at_release.take() {
@@ -272,7 +276,7 @@ impl<S: Store> World<S> {
                 return self.restarts(node, rest);
             }
         }
-        self.tally.effects.end_turn();
+        self.tally.digest.end_turn(self.now, node);
         S::effects_are_done(self, node);
         self.record_result(effects_per_input_are_bounded(node, count, S::EFFECTS_MAX));
     }

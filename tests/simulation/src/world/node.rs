@@ -261,13 +261,15 @@ impl Node {
         process.deadline = process.candidate.poll_timeout();
     }
 
-    /// Shows the candidate's current view to the listeners.
-    pub(crate) fn publish(&mut self) {
+    /// Shows the candidate's current view to the listeners. Returns whether the view has changed.
+    pub(crate) fn publish(&mut self) -> bool {
         let process = self.running_mut();
         process.shown = process.handled;
-        if process.published.version != process.candidate.view().version {
+        let has_changed = process.published.version != process.candidate.view().version;
+        if has_changed {
             process.published = process.candidate.view().clone();
         }
+        has_changed
     }
 
     /// When the loop wakes by itself, in true time.

@@ -11,16 +11,25 @@ fn assert_repeats(what: Simulated, lock: Lock, seed: u64) {
         let calm = run(&Scenario { left_out: (0..first.tally.faults_planned).collect(), ..scenario });
         assert_eq!((calm.verdict, calm.tally.faults_planned), (Ok(()), first.tally.faults_planned));
         assert!(calm.tally.faults.is_empty());
-        assert!(
-            what == Simulated::Election || calm.tally.effects != first.tally.effects,
-            "the digest misses the faults"
-        );
+        assert!(what == Simulated::Election || calm.tally.digest != first.tally.digest, "the digest misses the faults");
     }
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run_of_a_job() {
     assert_repeats(Simulated::Once, Lock::Postgres, 7);
+}
+
+/// Without this protection only the field `second_lock` of the view differs.
+#[cfg(feature = "sabotage")]
+#[test]
+fn a_change_of_the_view_alone_changes_the_digest() {
+    let planted = simulation::Control::Core(bellwether_core::protections::Protection::HiddenSecondLock);
+    let scenario = Scenario { traces_turns: true, ..Scenario::of_seed(Lock::File, 0, FaultProfile::Successors) };
+    let (before, after) = (run(&scenario), run(&Scenario { control: Some(planted), ..scenario }));
+    let [old, new] = [&before, &after].map(|it| it.trace.iter().filter(|line| !line.contains(" publishes View ")));
+    assert!(old.eq(new), "an event or an effect has changed too");
+    assert_ne!(before.tally.digest, after.tally.digest);
 }
 
 mod slow {

@@ -340,8 +340,9 @@ impl JobWorld {
     /// Carries out what the runner requests.
     fn acts(&mut self, run: usize) {
         self.judge.tally.turns += 1;
+        self.judge.tally.digest.note(&(self.now, run));
         while let Some(act) = self.runs[run].runner.poll_action() {
-            self.judge.tally.effects.note_in_order(&act);
+            self.judge.tally.digest.note(&act);
             match act {
                 RunnerAction::Ask(RunnerRequest::Start) => {
                     let ask = self.runs[run].runner.ask().clone();
