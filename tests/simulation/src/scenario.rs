@@ -9,7 +9,9 @@ use bellwether_core::model::VersionPart;
 use bellwether_core::protections::Protection;
 use clap::ValueEnum;
 
+use crate::checks::Check;
 use crate::digest::Digest;
+use crate::excuses::Excuse;
 
 /// Which part of the product a run plays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -185,6 +187,8 @@ pub enum Control {
     TimelineAlone,
     /// PostgreSQL: the adapter stays with a server that is in recovery.
     ReplicaIsUsed,
+    /// PostgreSQL: a failover loses the creation of the row although the leases differ. The guarantee excludes that.
+    RowCreationIsLost,
     /// PostgreSQL and file: the version of a write lacks this part.
     VersionWithout(VersionPart),
     /// File: a process counts as gone although its guardian still has work.
@@ -207,6 +211,7 @@ impl Control {
             Self::NoServerGuard => "no-server-guard",
             Self::TimelineAlone => "timeline-alone",
             Self::ReplicaIsUsed => "replica-is-used",
+            Self::RowCreationIsLost => "row-creation-is-lost",
             Self::VersionWithout(VersionPart::Clock) => "version-without-clock",
             Self::VersionWithout(VersionPart::Failovers) => "version-without-failovers",
             Self::VersionWithout(VersionPart::Term) => "version-without-term",
@@ -261,6 +266,10 @@ pub struct RunTally {
     pub faults: BTreeMap<&'static str, u64>,
     /// How often other things happened. They show that the runs reach what they are meant to test.
     pub counts: BTreeMap<&'static str, u64>,
+    /// How many runs have used each excuse.
+    pub excuses: BTreeMap<Excuse, u64>,
+    /// How many runs have had each check.
+    pub checks: BTreeMap<Check, u64>,
     /// How often each edge of the state machine was taken.
     pub transitions: BTreeMap<(PublicState, PublicState, Reason), u64>,
     /// How many terms were led.
@@ -279,6 +288,22 @@ impl RunTally {
         if number > 0 {
             *self.counts.entry(what).or_default() += number;
         }
+    }
+
+    pub(crate) fn excuse(&mut self, excuse: Excuse) {
+        self.excuses.insert(excuse, 1);
+    }
+
+    /// Counts the excuse if it applies, and returns whether it does.
+    pub(crate) fn excuse_if(&mut self, applies: bool, excuse: Excuse) -> bool {
+        if applies {
+            self.excuse(excuse);
+        }
+        applies
+    }
+
+    pub(crate) fn count_check(&mut self, check: Check) {
+        self.checks.insert(check, 1);
     }
 
     pub(crate) fn count_fault(&mut self, kind: &'static str) {

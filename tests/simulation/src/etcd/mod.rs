@@ -32,6 +32,7 @@ pub use interface::{ClientRequest, ClusterOptions, ClusterOutput, LeaseExtension
 
 use crate::agenda::Agenda;
 use crate::clock::nanos;
+use crate::excuses::Excuse;
 use crate::random::SeededRandom;
 use agenda::ClusterStep;
 use log::{Log, LogCommand, LogEntry, Proposal};
@@ -60,14 +61,12 @@ pub struct StaleRevoke {
 pub struct LockChange {
     /// The key after that entry.
     pub lock: Option<LockKey>,
-    /// The entry was an operator's command, or a revoke that a restore has made possible.
-    pub is_by_operator: bool,
-    /// The terms that it has left without the key `held`.
-    pub exposed: Vec<Revision>,
+    /// Neither a candidate nor the end of a lease has caused it.
+    pub is_from_outside: bool,
+    /// The terms that it has left without the key `held`, and how.
+    pub exposed: Vec<(Revision, Excuse)>,
     /// The term whose leader has written that key again.
     pub protected: Option<Revision>,
-    /// It deleted the prefix.
-    pub is_of_prefix: bool,
 }
 
 /// A committed transaction of named locks. Its client may never learn of it.

@@ -10,6 +10,7 @@ use super::elections::MESSAGE_DELAY;
 use super::log::{Applied, LogCommand, LogEntry, Proposal};
 use super::members::{RaftRole, Timer};
 use super::{ClaimsWrite, LockChange, ModelledCluster, StaleRevoke, nanos};
+use crate::excuses::Excuse;
 
 /// How long a write to a disk takes, in nanoseconds.
 const WRITE: (u64, u64) = (300_000, 3_000_000);
@@ -145,24 +146,31 @@ impl ModelledCluster {
         let new_held = self.truth.vetoes.held.filter(|_| is_hold && tokens_before[1].is_none());
         let protected = new_held.and(tokens_before[0]);
         self.held_again.extend(new_held.map(|held| held.create_revision).zip(protected));
-        let is_of_prefix = matches!(command, LogCommand::Operator(OperatorAction::DeletePrefix));
-        // A candidate that has missed the restore and the elections since can take a repeated raft term for that of its lease.
-        let is_by_restore = matches!(command, LogCommand::Revoke { stale: true, .. })
-            && command.revoked_lease().is_some_and(|lease| self.has_repeated_the_raft_term_of(lease));
-        let removes_held = is_of_prefix
-            || is_by_restore
-            || matches!(command, LogCommand::Operator(OperatorAction::Revoke(_) | OperatorAction::DeleteHeld));
-        let is_exposed = |(before, after): (Option<Revision>, _)| before.filter(|_| removes_held && before != after);
+        let excuse = self.excuse_for_removing_held(command);
+        let is_exposed = |(before, after): (Option<Revision>, _)| before.filter(|_| before != after).zip(excuse);
         let exposed: Vec<_> = tokens_before.into_iter().zip(self.tokens()).filter_map(is_exposed).collect();
         if self.truth.lock != before || !exposed.is_empty() || protected.is_some() {
-            let is_by_operator = is_by_restore || matches!(command, LogCommand::Operator(_));
+            let is_from_outside = excuse.is_some() || matches!(command, LogCommand::Operator(_));
             self.lock_changes.push_back(LockChange {
                 lock: self.truth.lock.clone(),
-                is_by_operator,
+                is_from_outside,
                 exposed,
                 protected,
-                is_of_prefix,
             });
+        }
+    }
+
+    fn excuse_for_removing_held(&self, command: &LogCommand) -> Option<Excuse> {
+        match command {
+            LogCommand::Operator(OperatorAction::DeletePrefix) => Some(Excuse::JoinedAfterDeletion),
+            LogCommand::Operator(OperatorAction::Revoke(_)) => Some(Excuse::RevokedLease),
+            LogCommand::Operator(OperatorAction::DeleteHeld) => Some(Excuse::DeletedHeldKey),
+            // A candidate that has missed the restore and the elections since can take a repeated raft term for that of
+            // its lease.
+            LogCommand::Revoke { stale: true, lease } if self.has_repeated_the_raft_term_of(*lease) => {
+                Some(Excuse::RevokeAfterRestore)
+            }
+            _ => None,
         }
     }
 

@@ -29,7 +29,7 @@ use bellwether_core::timings::Timings;
 use crate::clock::{MachineClock, nanos};
 use crate::etcd::{ModelledCluster, Snapshot, Ticket};
 use crate::world::{CandidateFeatures, Node, Store, StoreFault, World, WorldEvent};
-use crate::{FaultProfile, Scenario};
+use crate::{FaultProfile, RunTally, Scenario};
 use adapter::EtcdAdapter;
 use faults::{LastRenewal, MemberTurn, ResignAtConfirm, SimulatedFault};
 use invariants::EtcdJudge;
@@ -193,6 +193,10 @@ impl Store for Etcd {
         world.check_twin_writer();
         world.check_candidates();
         world.count_leaderless();
+    }
+
+    fn count_excuses(&self, tally: &mut RunTally) {
+        self.judge.count_excuses(tally);
     }
 
     fn faults_end(&self) -> u64 {

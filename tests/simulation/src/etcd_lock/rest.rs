@@ -9,6 +9,7 @@ use super::invariants::{
     observers_name_the_leader, quiet_at_rest, someone_leads_after_heal,
 };
 use super::{EtcdWorld, EtcdWorldEvent};
+use crate::Excuse;
 use crate::clock::nanos;
 use crate::world::{Node, WorldEvent};
 
@@ -80,6 +81,7 @@ impl EtcdWorld {
             reason == Some(&NotLeading::KeyDeleted { wait: UNKNOWN_LEASE })
         };
         if self.has_deputies() && self.nodes.iter().any(waits) {
+            self.tally.excuse(Excuse::UnknownLease);
             self.run_until_calm(self.now, UNKNOWN_LEASE + HEALED_WITHIN);
         }
     }

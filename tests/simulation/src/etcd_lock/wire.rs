@@ -257,12 +257,12 @@ impl EtcdWorld {
             if let Some(token) = change.protected {
                 self.store.judge.record_protection(token);
             }
-            for token in change.exposed {
-                self.store.judge.record_exposure(token, change.is_of_prefix);
+            for (token, excuse) in change.exposed {
+                self.store.judge.record_exposure(token, excuse);
             }
             if change.lock != self.store.known_lock {
-                if change.is_by_operator {
-                    self.store.judge.record_operator_action();
+                if change.is_from_outside {
+                    self.store.judge.record_outside_change();
                 }
                 self.note_lock(change.lock);
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bellwether_core::timings::LEASE_TTL_DEFAULT;
 
 use super::LeaseWorld;
+use crate::Excuse;
 use crate::clock::nanos;
 use crate::world::{InvariantResult, broken};
 
@@ -74,6 +75,7 @@ impl LeaseWorld {
                     self.store.progress.overlaps.remove(&(client, sidecar));
                     continue;
                 }
+                self.tally.excuse(Excuse::OverlapWithClientGo);
                 let since = *self.store.progress.overlaps.entry((client, sidecar)).or_insert(self.now);
                 let lasts = Duration::from_nanos(self.now - since);
                 self.tally.overlap = self.tally.overlap.max(lasts);

@@ -6,6 +6,7 @@ use bellwether_core::election::{Event, RecordError, RecordErrorKind, RecordEvent
 
 use super::faults::LeaseFault;
 use super::{LeaseWorld, LeaseWorldEvent};
+use crate::Excuse;
 use crate::clock::nanos;
 use crate::record::{Delay, HolderEdit, MachineTarget};
 use crate::world::{Outage, StoreFault, WorldEvent};
@@ -84,7 +85,7 @@ impl LeaseWorld {
         let Some(object) = self.store.data.object().cloned() else { return };
         self.store.data.delete();
         let judge = &mut self.store.sidecars.judge;
-        judge.record_lock_loss(self.now, self.store.data.version(), &object, true, &self.nodes);
+        judge.record_lock_loss(self.now, self.store.data.version(), &object, Excuse::JoinedAfterDeletion, &self.nodes);
         judge.spec_changed(self.now, &self.nodes);
         self.tell_of_change();
         if again {
@@ -121,7 +122,7 @@ impl LeaseWorld {
                 self.now,
                 self.store.data.version(),
                 &before,
-                false,
+                Excuse::RestoredStore,
                 &self.nodes,
             );
         }

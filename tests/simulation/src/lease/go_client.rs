@@ -11,6 +11,7 @@ use bellwether_core::ids::Server;
 use bellwether_core::time::WallTime;
 
 use super::{LeaseWorld, LeaseWorldEvent};
+use crate::Excuse;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::record::{HEAL, open_term};
@@ -298,7 +299,13 @@ impl LeaseWorld {
         };
         if let Some(before) = before.filter(takes_lock_early) {
             self.note(format!("client {place} writes over a claim that has not expired"));
-            self.store.sidecars.judge.record_lock_loss(self.now, after.version, &before, false, &self.nodes);
+            self.store.sidecars.judge.record_lock_loss(
+                self.now,
+                after.version,
+                &before,
+                Excuse::OverwrittenByClientGo,
+                &self.nodes,
+            );
         }
         self.store.sidecars.judge.spec_changed(self.now, &self.nodes);
         self.tell_of_change();

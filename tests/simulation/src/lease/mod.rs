@@ -24,7 +24,7 @@ use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::record::{Delay, LAST, RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
 use crate::world::{Store, StoreFault, World};
-use crate::{FaultProfile, Scenario};
+use crate::{FaultProfile, RunTally, Scenario};
 use bellwether_core::model::StoredChange;
 use checks::Progress;
 use faults::{LeaseFault, WatchFault};
@@ -182,6 +182,10 @@ impl Store for Kubernetes {
         world.carry_out_store_fault(node, fault);
     }
 
+    fn count_excuses(&self, tally: &mut RunTally) {
+        self.sidecars.judge.count_excuses(tally);
+    }
+
     fn faults_end(&self) -> u64 {
         nanos(LAST)
     }
@@ -210,7 +214,7 @@ impl Store for Kubernetes {
     }
 
     fn view_is_published(world: &mut LeaseWorld, node: usize) {
-        world.store.sidecars.judge.published(world.now, node, &world.nodes[node], world.store.data.object());
+        world.store.sidecars.judge.published(node, &world.nodes[node], world.store.data.object());
     }
 
     fn carry_out(world: &mut LeaseWorld, node: usize, effect: Effect) {

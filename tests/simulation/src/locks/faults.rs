@@ -8,9 +8,9 @@ use bellwether_core::locks::{Operation, WatchReport};
 use super::Verdict;
 use super::cluster::MemberFault;
 use super::world::{Store, World};
-use crate::Lock;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
+use crate::{Excuse, Lock};
 
 /// Less than each margin, more than some, more than each margin, and more than each lease.
 const WALL_JUMPS_MILLIS: [u64; 4] = [100, 700, 5000, 600_000];
@@ -166,6 +166,7 @@ impl World<'_> {
     /// A stop within the margin goes unnoticed, and the rates of the clocks use the margin up. So each stop is longer.
     fn stop_guest(&mut self, at: usize, lasts: Duration) {
         let until = self.now + lasts.max(self.plan.machines[at].timings.safety_margin() * 5 / 4);
+        self.tally.excuse_if(self.valid_right_on(at).is_some(), Excuse::FrozenHolder);
         self.freeze(at, until);
         self.clocks[at].stop(nanos(self.now));
         self.clock_trouble_until[at] = until + self.plan.longest_lease * 2;
@@ -206,7 +207,8 @@ impl World<'_> {
         let is_hit = |slot, its_session| slot == &chosen || is_session && its_session == session;
         for (slot, claim) in claims.iter().filter(|(slot, it)| is_hit(slot, it.content.by.session)) {
             let term = Term { epoch: claim.content.by.epoch, token: claim.content.token };
-            self.rights.excuse(slot, term);
+            self.tally.excuse(Excuse::DeletedClaim);
+            self.rights.end(slot, term);
             self.deleted.entry((slot.clone(), term)).or_insert(self.now);
         }
         self.note(format_args!("store: that is {chosen:?} of {session}"));

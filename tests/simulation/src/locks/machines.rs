@@ -8,6 +8,7 @@ use bellwether_core::locks::{LockEffect, LockEvent, LockNotice, LockSettings, Se
 
 use super::network::Watch;
 use super::phases::Phase;
+use super::rights::Right;
 use super::world::{Event, Store, World};
 use super::{Process, Promise, Verdict};
 use crate::clock::nanos;
@@ -161,6 +162,12 @@ impl World<'_> {
         resumes.map(|time| self.schedule(time, event)).is_some()
     }
 
+    /// A valid answer that an owner on this machine has.
+    pub fn valid_right_on(&self, at: usize) -> Option<&Right> {
+        let prefix = format!("p{at}-{}-", self.machines[at].life);
+        self.rights.valid(self.now).find(|right| right.owner.as_str().starts_with(&prefix))
+    }
+
     /// Gives a process an event, or else its timeout, and carries out the effects.
     pub fn hand_in(&mut self, at: usize, event: Option<LockEvent>) -> Verdict {
         if self.machines[at].frozen_until.is_some() {
@@ -200,8 +207,7 @@ impl World<'_> {
     }
 
     fn exit(&mut self, at: usize) -> Verdict {
-        let prefix = format!("p{at}-{}-", self.machines[at].life);
-        let valid = self.rights.valid(self.now).find(|right| right.owner.as_str().starts_with(&prefix));
+        let valid = self.valid_right_on(at);
         let may_exit = valid.is_none() && self.machines[at].stopping_since.is_some();
         Promise::Exits.unless(may_exit, || format!("p{at} exits too early: {valid:?}"))?;
         self.count("exits");

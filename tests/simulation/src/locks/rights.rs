@@ -68,8 +68,8 @@ impl Rights {
         }
     }
 
-    /// An operator has deleted the claim of this term, so the next owner need not wait for it.
-    pub fn excuse(&mut self, slot: &Slot, term: Term) {
+    /// The next owner need not wait for this term: its work has stopped, or an operator has deleted its claim.
+    pub fn end(&mut self, slot: &Slot, term: Term) {
         if let Some(right) = self.0.get_mut(slot).filter(|right| right.term == term) {
             right.until = Duration::ZERO;
         }

@@ -199,7 +199,7 @@ impl World<'_> {
         let sent = self.reading(self.workers.all[worker].machine).boot;
         let life = self.workers.all[worker].life.as_mut().expect("it lives");
         for ((index, term), _) in life.stopping.extract_if(.., |_, stops| *stops <= now) {
-            self.rights.excuse(&group.shards().slot(index), term);
+            self.rights.end(&group.shards().slot(index), term);
         }
         if (life.stopping.is_empty() && says_stopped) || stop_within.is_some() {
             life.stopped = life.seen;

@@ -9,7 +9,7 @@ use super::lost_writes::LostWrites;
 use super::plan::JobPlan;
 use super::timetable::true_wall;
 use crate::clock::nanos;
-use crate::{RunTally, Violation};
+use crate::{Excuse, RunTally, Violation};
 
 /// What has happened for one scheduled time.
 #[derive(Clone, Copy, Debug, Default)]
@@ -86,7 +86,7 @@ impl JobJudge {
         if let Some(other) = self.running.iter().find(|other| is_on_record(other) && is_on_record(&run)) {
             self.fail("commands_of_a_job_never_overlap", format!("run {run} at {now}, while {other} runs"));
         }
-        self.tally.count("overlaps that a lost write excuses", u64::from(!self.running.is_empty()));
+        self.tally.excuse_if(!self.running.is_empty(), Excuse::ForgottenRun);
         self.running.push(run);
     }
 
@@ -224,22 +224,22 @@ impl JobJudge {
     pub(super) fn finish(&mut self) {
         let times = std::mem::take(&mut self.times);
         let has_run = |time: &ScheduledTime| time.starts > 0;
-        let first = times.iter().position(has_run).unwrap_or(0).max(self.first_on_record);
+        let first = times.iter().position(has_run).unwrap_or(0);
         let judged = first..times.iter().rposition(has_run).unwrap_or(0);
         for (number, time) in times.iter().enumerate() {
             self.tally.count("runs repeated with --again", time.repeated);
             self.tally.count("failed runs that were retried", time.retried);
             let excused = time.starts.saturating_sub(self.starts_allowed(time.repeated + time.retried));
-            self.tally.count("starts that a lost write excuses", excused);
+            self.tally.excuse_if(excused > 0 || time.retried > time.failed, Excuse::ForgottenStart);
+            self.tally.excuse_if(time.failures_told > time.failed, Excuse::ForgottenReport);
             self.tally.count("takeovers", (time.starts - excused).saturating_sub(1 + time.repeated + time.retried));
             match time {
                 ScheduledTime { succeeded: 1.., .. } => self.tally.count("times that ended well", 1),
                 ScheduledTime { is_told: true, .. } => self.tally.count("times that did not, with a message", 1),
-                // It went to a process that died or gave up before it got the answer.
-                ScheduledTime { is_report_lost: true, .. } => self.tally.count("times whose report was lost", 1),
-                _ if !self.has_schedule || !judged.contains(&number) => {
-                    self.tally.count("times that no start could report", 1);
-                }
+                ScheduledTime { is_report_lost: true, .. } => self.tally.excuse(Excuse::LostReport),
+                _ if !self.has_schedule => self.tally.excuse(Excuse::NoSchedule),
+                _ if !judged.contains(&number) => self.tally.excuse(Excuse::NoReportingStart),
+                _ if number < self.first_on_record => self.tally.excuse(Excuse::ForgottenReport),
                 _ => self.fail("a_scheduled_time_has_a_success_or_a_message", format!("time {number}: {time:?}")),
             }
         }

@@ -8,10 +8,10 @@ use bellwether_core::ids::{Revision, Term};
 use bellwether_core::time::{Instant, WallTime};
 
 use super::rules::{
-    a_deputy_releases_after_the_last_answer, a_holder_is_replaced_after_its_time, answers_outlast_a_deletion,
-    nobody_leads_below_what_it_has_named, observers_write_nothing, renewals_differ_by_a_second,
-    work_runs_on_one_machine,
+    a_deputy_releases_after_the_last_answer, a_holder_is_replaced_after_its_time, nobody_leads_below_what_it_has_named,
+    observers_write_nothing, renewals_differ_by_a_second, work_runs_on_one_machine,
 };
+use crate::Excuse;
 use crate::clock::nanos;
 use crate::world::{Answering, InvariantResult, Judge, LeaderKind, LockFacts, Node};
 
@@ -42,7 +42,7 @@ pub(crate) fn open_term(record: &SharedRecord) -> Option<&NotedTerm> {
 
 /// The record does not show the claim of this process any more. The process leads until it learns this.
 #[derive(Clone, Debug)]
-struct Excuse {
+struct UnnoticedLoss {
     life: u64,
     /// A process that knows this version knows that the lock is gone.
     version: Revision,
@@ -55,11 +55,17 @@ struct Excuse {
 struct Loss {
     /// When its work has ended at the latest.
     stopped_by: u64,
-    token: Option<Revision>,
-    /// Processes that knew the deleted record. They must wait for the holder, its answers and its work nevertheless.
-    must_wait: BTreeSet<ProcessId>,
-    /// When the last answer expires that the holder gave before it learned of the loss.
-    promised_until: u64,
+    /// The excuse of the processes that are no witnesses.
+    excuse: Excuse,
+    /// The processes that knew the deleted record. Those without an excuse must wait for the holder, its answers and its
+    /// work.
+    witnesses: BTreeMap<ProcessId, Option<Excuse>>,
+}
+
+impl Loss {
+    fn excuse_of(&self, process: ProcessId) -> Option<Excuse> {
+        self.witnesses.get(&process).copied().unwrap_or(Some(self.excuse))
+    }
 }
 
 pub(crate) type RecordJudge = Judge<RecordFacts>;
@@ -69,7 +75,7 @@ pub(crate) struct RecordFacts {
     has_client_go_habits: bool,
     /// A standby may release the lock.
     has_deputies: bool,
-    excuses: Vec<Option<Excuse>>,
+    unnoticed: Vec<Option<UnnoticedLoss>>,
     /// Terms that an operator has put back. Their holders cannot know of later ones.
     revived: BTreeSet<Revision>,
     /// The highest term that each process has led or named.
@@ -90,7 +96,7 @@ pub(crate) struct RecordFacts {
 
 impl LockFacts for RecordFacts {
     fn leader_kind(&self, one: Answering) -> LeaderKind {
-        if self.excuses[one.node].is_some() {
+        if self.unnoticed[one.node].is_some() {
             LeaderKind::Excused
         } else if self.revived.contains(&one.term.token) {
             LeaderKind::Revived
@@ -99,8 +105,8 @@ impl LockFacts for RecordFacts {
         }
     }
 
-    fn must_wait(&self, other: Answering, excused: Answering) -> bool {
-        self.losses[excused.node].as_ref().is_some_and(|loss| loss.must_wait.contains(&(other.node, other.life)))
+    fn excuse(&self, other: Answering, former: Answering) -> Option<Excuse> {
+        self.losses[former.node].as_ref()?.excuse_of((other.node, other.life))
     }
 }
 
@@ -109,7 +115,7 @@ impl RecordJudge {
         Self::with(RecordFacts {
             has_client_go_habits: kind == RecordKind::Lease,
             has_deputies,
-            excuses: vec![None; machines],
+            unnoticed: vec![None; machines],
             losses: vec![None; machines],
             ..RecordFacts::default()
         })
@@ -123,26 +129,18 @@ impl RecordJudge {
     /// Whether the work on the machine `loser` may still exist while this other process leads.
     fn may_overlap(&self, now: u64, loser: usize, other: ProcessId) -> bool {
         let loss = self.facts.losses[loser].as_ref();
-        loss.is_some_and(|loss| now < loss.stopped_by && !loss.must_wait.contains(&other))
+        loss.is_some_and(|loss| now < loss.stopped_by && self.excuses.allow(loss.excuse_of(other)))
     }
 
     /// Checks all sidecars at one instant.
     pub(crate) fn look(&mut self, now: u64, machines: &mut [Node]) -> InvariantResult {
         for (node, machine) in machines.iter().enumerate() {
-            let excuse = self.facts.excuses[node].as_ref();
-            if excuse.is_some_and(|excuse| excuse.until <= now || excuse.life != machine.life) {
-                self.forgive(now, node);
+            let unnoticed = self.facts.unnoticed[node].as_ref();
+            if unnoticed.is_some_and(|loss| loss.until <= now || loss.life != machine.life) {
+                self.forgive(node);
             }
         }
         self.check_answers(now, machines)?;
-        for loss in self.facts.losses.iter().flatten() {
-            // After a restore the token can come again, and its answers are then the new leader's own.
-            let mut others = self.answering().iter().filter(|one| Some(one.term.token) != loss.token);
-            // One that has not heard of its own loss leads an earlier term.
-            let is_excused = |node: usize| self.facts.excuses[node].is_some();
-            let early = others.find(|one| loss.must_wait.contains(&(one.node, one.life)) && !is_excused(one.node));
-            answers_outlast_a_deletion(early.copied(), Duration::from_nanos(loss.promised_until.saturating_sub(now)))?;
-        }
         for &one in self.answering().iter().filter(|one| self.facts.leader_kind(**one) == LeaderKind::Holder) {
             nobody_leads_below_what_it_has_named(one, self.facts.named.get(&(one.node, one.life)).copied())?;
         }
@@ -167,32 +165,34 @@ impl RecordJudge {
         now: u64,
         version: Revision,
         from: &SharedRecord,
-        deleted: bool,
+        excuse: Excuse,
         machines: &[Node],
     ) {
         self.facts.taken_away_at = Some(now);
-        let witnesses = if deleted { std::mem::take(&mut self.facts.witnesses) } else { BTreeSet::new() };
+        let is_deleted = excuse == Excuse::JoinedAfterDeletion;
+        let witnesses = if is_deleted { std::mem::take(&mut self.facts.witnesses) } else { BTreeSet::new() };
         let Some(named) = as_claimed(from).spec.holder.as_ref().map(Holder::identity) else { return };
         let Some(node) = machines.iter().position(|machine| machine.identity == named) else { return };
         // A restored store counts its versions again from an earlier one, so they do not show what a process knows.
         let counts = self.facts.restored_at.is_none_or(|at| now - at > 60_000_000_000);
         let version = if counts { version } else { Revision(i64::MAX) };
         let (holder, token) = (&machines[node], from.note.term.as_ref().map(|term| term.token));
-        // A limit: a process that has missed the claim does not know its lease, and waits for its own.
+        // A process that has missed the claim does not know its lease, and waits for its own.
         let knows_lease = |machine: &Node| {
             let leader = machine.process.as_ref().and_then(|process| process.candidate.view().leader.as_ref());
             leader.is_some_and(|leader| Some(leader.term.token) == token)
                 || Some(machine.timings.lease_ttl()) >= from.spec.duration
         };
-        let must_wait = witnesses.into_iter().filter(|(other, _)| *other != node && knows_lease(&machines[*other]));
+        let excuse_of = |other: usize| (!knows_lease(&machines[other])).then_some(Excuse::UnseenLongerLease);
+        let witnesses = witnesses.into_iter().map(|process| (process, excuse_of(process.0))).collect();
         let stopped_by = now + nanos(LOSER_STOP_TIME_MAX).max(holder.lease_life());
-        self.facts.losses[node] = Some(Loss { stopped_by, token, must_wait: must_wait.collect(), promised_until: 0 });
+        self.facts.losses[node] = Some(Loss { stopped_by, excuse, witnesses });
         let until = now + holder.clock.true_span(holder.timings.lease_ttl());
-        self.facts.excuses[node] = Some(Excuse { life: holder.life, version, until });
+        self.facts.unnoticed[node] = Some(UnnoticedLoss { life: holder.life, version, until });
     }
 
     /// The candidate has published its view, after it has handled everything up to the version that it has heard.
-    pub(crate) fn published(&mut self, now: u64, node: usize, machine: &Node, record: Option<&SharedRecord>) {
+    pub(crate) fn published(&mut self, node: usize, machine: &Node, record: Option<&SharedRecord>) {
         let process = machine.running();
         if let Some(leader) = process.published.leader.as_ref().filter(|leader| leader.term.token.0 > 0) {
             let named = self.facts.named.entry((node, machine.life)).or_insert(leader.term);
@@ -201,27 +201,24 @@ impl RecordJudge {
                 self.facts.witnesses.insert((node, machine.life));
             }
         }
-        if self.facts.excuses[node].as_ref().is_some_and(|excuse| excuse.version <= process.heard) {
-            self.forgive(now, node);
+        if self.facts.unnoticed[node].as_ref().is_some_and(|loss| loss.version <= process.heard) {
+            self.forgive(node);
         }
     }
 
     /// From now on it must not lead with the old lock. Its answers bind only those who must wait.
-    fn forgive(&mut self, now: u64, node: usize) {
-        self.facts.excuses[node] = None;
-        let token = self.facts.losses[node].as_ref().and_then(|loss| loss.token);
-        let promised = token.and_then(|token| self.promised(now, token));
-        if let (Some(loss), Some((_, left))) = (&mut self.facts.losses[node], promised) {
-            loss.promised_until = now + nanos(left);
-        }
-        self.forget_promises(node);
+    fn forgive(&mut self, node: usize) {
+        self.facts.unnoticed[node] = None;
+        self.void_promises(node);
     }
 
     /// The store was restored, and counts its versions from there.
     pub(crate) fn restored(&mut self, now: u64) {
         self.facts.restored_at = Some(now);
-        // A limit: the restore also undoes an earlier deletion, so nothing shows the others that they must wait.
-        self.facts.losses.iter_mut().flatten().for_each(|loss| loss.must_wait.clear());
+        // The restore also undoes an earlier deletion, so nothing shows the others that they must wait.
+        for excuse in self.facts.losses.iter_mut().flatten().flat_map(|loss| loss.witnesses.values_mut()) {
+            excuse.get_or_insert(Excuse::RestoredStore);
+        }
         self.forget_terms();
         self.facts.spec_written.clear();
     }

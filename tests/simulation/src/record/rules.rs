@@ -83,14 +83,6 @@ pub(super) fn work_runs_on_one_machine(worker: usize, rival: Option<usize>) -> I
     broken("work_runs_on_one_machine", format!("it runs on {worker}, while {rival} leads or works"))
 }
 
-/// A leader stops when it learns that its record was deleted, but its answers stay valid for `left`. A process that knew
-/// the record waits for the lease, or for a release that comes after them.
-pub(super) fn answers_outlast_a_deletion(leader: Option<Answering>, left: Duration) -> InvariantResult {
-    let Some(Answering { node, term, .. }) = leader.filter(|_| !left.is_zero()) else { return Ok(()) };
-    let what = format!("{node} leads {term} while an answer for the deleted record is good for {left:?}");
-    broken("answers_hold_for_their_validity", what)
-}
-
 /// A candidate has at most one read under way, and one write for each version and server. So no request delays another one, and
 /// the store is not flooded.
 pub(super) fn requests_are_bounded(node: usize, reads: usize, writes: usize) -> InvariantResult {

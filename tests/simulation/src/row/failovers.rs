@@ -9,13 +9,15 @@ use bellwether_core::time::WallTime;
 
 use super::faults::WatchFault;
 use super::{RowWorld, RowWorldEvent};
-use crate::Control;
 use crate::clock::nanos;
 use crate::record::{LAST, MachineTarget, SidecarFault};
 use crate::world::{SHORTEST_LEASE, WorldEvent};
+use crate::{Control, Excuse};
 
 type Log = Vec<Option<SharedRecord>>;
 
+/// The length of a log that has the missing row and its creation.
+const WITH_CREATION: usize = 2;
 const CLOCK_AT_START: Duration = Duration::from_secs(1_700_000_000);
 /// The servers of two timelines have clocks that differ by up to twice this.
 const CLOCK_ERROR_MAX: Duration = Duration::from_hours(24);
@@ -70,12 +72,11 @@ pub(super) struct Replication {
 }
 
 impl Replication {
-    pub(super) fn new(leases: &BTreeSet<Duration>, is_mixed: bool) -> Self {
+    pub(super) fn new(leases: &BTreeSet<Duration>, is_mixed: bool, control: Option<Control>) -> Self {
         let shortest = leases.first().copied().filter(|_| !is_mixed).unwrap_or(SHORTEST_LEASE);
         Self {
             earlier_log: None,
-            // A limit: with leases of different length, the creation of the row must not be lost.
-            replicated: if is_mixed { 2 } else { 1 },
+            replicated: if is_mixed && control != Some(Control::RowCreationIsLost) { WITH_CREATION } else { 1 },
             clock: (nanos(CLOCK_AT_START), 0),
             // A fast clock waits for less than a lease.
             skew_max: shortest * 9 / 10,
@@ -147,7 +148,11 @@ impl RowWorld {
         }
         replication.clock.1 = self.random.nanos(Duration::ZERO, replication.skew_max);
         replication.first_host_is_replica = self.random.coin();
-        log.truncate(loses.leaves(&log).max(replication.replicated));
+        let left = loses.leaves(&log);
+        if replication.replicated == WITH_CREATION && left < WITH_CREATION && log.len() >= WITH_CREATION {
+            self.tally.excuse(Excuse::LostRowCreation);
+        }
+        log.truncate(left.max(replication.replicated));
         self.changes_server(primary.timeline + promotions, log, down);
     }
 

@@ -6,6 +6,7 @@ use bellwether_core::election::SharedRecord;
 
 use super::RowWorld;
 use super::failovers::{Failover, Loss, Replica};
+use crate::Excuse;
 use crate::clock::nanos;
 use crate::record::{HolderEdit, MachineTarget, SidecarFault};
 use crate::world::{MachineFault, Outage, StoreFault};
@@ -197,7 +198,8 @@ impl RowWorld {
         let Some(before) = store.data.record().cloned() else { return false };
         let copy = age.and_then(|age| store.data.log().iter().rev().nth(age).cloned().flatten());
         store.takings.0 += 1;
-        store.sidecars.judge.record_lock_loss(self.now, store.takings, &before, copy.is_none(), &self.nodes);
+        let excuse = if copy.is_some() { Excuse::RestoredStore } else { Excuse::JoinedAfterDeletion };
+        store.sidecars.judge.record_lock_loss(self.now, store.takings, &before, excuse, &self.nodes);
         if let Some(copy) = &copy {
             store.sidecars.judge.put_back(copy);
         }

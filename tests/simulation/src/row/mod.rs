@@ -26,7 +26,7 @@ use crate::clock::{MachineClock, nanos};
 use crate::random::{SeededRandom, draw_drift};
 use crate::record::{LAST, RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
 use crate::world::{Node, Store, StoreFault, World};
-use crate::{Control, FaultProfile, Lock, Scenario};
+use crate::{Control, FaultProfile, Lock, RunTally, Scenario};
 use elsewhere::Elsewhere;
 use failovers::{Failover, Replication};
 use faults::{RowFault, WatchFault};
@@ -124,7 +124,7 @@ impl Store for Rows {
         let kind = if scenario.lock == Lock::File { RecordKind::Plain } else { RecordKind::Replicated };
         let leases: BTreeSet<Duration> = nodes.iter().map(|node| node.timings.lease_ttl()).collect();
         let plan = plan::plan(scenario, nodes.len(), &leases, is_mixed);
-        let replication = Replication::new(&leases, is_mixed);
+        let replication = Replication::new(&leases, is_mixed, scenario.control);
         let first = if kind == RecordKind::Plain { Server::ONLY } else { replication.server(1, 0, scenario.control) };
         let mut data = RowStore::new(first);
         if let Some(Control::VersionWithout(part)) = scenario.control {
@@ -183,6 +183,10 @@ impl Store for Rows {
         world.carry_out_store_fault(node, fault);
     }
 
+    fn count_excuses(&self, tally: &mut RunTally) {
+        self.sidecars.judge.count_excuses(tally);
+    }
+
     fn faults_end(&self) -> u64 {
         nanos(LAST)
     }
@@ -209,7 +213,7 @@ impl Store for Rows {
     }
 
     fn view_is_published(world: &mut RowWorld, node: usize) {
-        world.store.sidecars.judge.published(world.now, node, &world.nodes[node], world.store.data.record());
+        world.store.sidecars.judge.published(node, &world.nodes[node], world.store.data.record());
     }
 
     fn carry_out(world: &mut RowWorld, node: usize, effect: Effect) {

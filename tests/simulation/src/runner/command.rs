@@ -22,10 +22,11 @@ const EXIT_INTERRUPTED: u8 = 130;
 /// Plays the shipped state machines with a modelled store, and with networks, clocks, machines and operators that fail.
 /// One number, the seed, decides each run. Every invariant is checked at every instant of every run.
 ///
-/// Exit code 0: no invariant broke. 1: one did, or an edge of the state machine was never taken; the output says which.
+/// Exit code 0: no invariant broke. 1: one did, or a check or an edge of the state machine was never reached.
 /// With --control it is the other way round: 0 when the missing protection was detected.
 #[derive(Debug, Parser)]
 #[command(name = "simulate", group = ArgGroup::new("which").required(true).args(["seeds", "seed"]))]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 struct SimulateArguments {
     /// What to play.
     #[arg(default_value = "election")]
@@ -131,9 +132,11 @@ impl SimulateArguments {
         if let Some(control) = batch.first.control {
             return report::detection(control, &summary);
         }
+        report::excuses(&summary);
+        let is_checked = report::checks(batch.first.lock, &summary);
         let is_covered = self.seed.is_some() || report::coverage(batch, &summary);
         say(format!("\nviolations: {} in {} runs", u8::from(summary.failure.is_some()), grouped(summary.runs())));
-        is_covered && summary.failure.is_none()
+        is_checked && is_covered && summary.failure.is_none()
     }
 }
 

@@ -142,6 +142,7 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Postgres, Core(Protection::NoTermFloor), Copies, 0..200),
     trial(Postgres, Core(Protection::TableBySearchPath), Copies, 0..200),
     trial(Postgres, Control::NoVersionGuard, Storm, 0..400),
+    trial(Postgres, Control::RowCreationIsLost, Handovers, 0..2000),
     trial(Postgres, Control::NoServerGuard, Handovers, 0..400),
     trial(Postgres, Control::TimelineAlone, Failovers, 0..400),
     trial(Postgres, Control::ReplicaIsUsed, Failovers, 0..400),

@@ -83,6 +83,29 @@ pub(super) fn figures(batch: &Batch, summary: &Summary) {
     }
 }
 
+pub(super) fn excuses(summary: &Summary) {
+    let excuses = summary.total().excuses;
+    say(if excuses.is_empty() { "\nNo run has used an excuse" } else { "\nRuns that have used an excuse" });
+    for (excuse, runs) in excuses {
+        say(format!("  {:<44} {:>16}  {}", excuse.name(), grouped(runs), excuse.condition().0));
+    }
+}
+
+/// Returns whether no check is missing.
+pub(super) fn checks(lock: Lock, summary: &Summary) -> bool {
+    let (checks, missing) = (summary.total().checks, summary.missing_checks(lock));
+    if !checks.is_empty() || !missing.is_empty() {
+        say("\nRuns that have had a check after their faults");
+    }
+    for (check, runs) in checks {
+        figure(check.name(), grouped(runs));
+    }
+    for check in &missing {
+        say(format!("  {}: every run has skipped this check, so the batch fails", check.name()));
+    }
+    missing.is_empty()
+}
+
 fn leaders(lock: Lock, summary: &Summary) {
     let total = summary.total();
     figure("transitions", grouped(total.transitions.values().sum()));

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::edges::EdgeKey;
-use crate::{FaultProfile, RunOutcome, RunTally, Scenario, Violation};
+use strum::VariantArray as _;
+
+use super::edges::{EdgeKey, SEEDS_FOR_ALL};
+use crate::{Check, FaultProfile, Lock, RunOutcome, RunTally, Scenario, Violation};
 
 /// A run that broke something.
 #[derive(Clone, Debug)]
@@ -66,6 +68,16 @@ impl Summary {
         self.profiles.values().map(|runs| runs.number).sum()
     }
 
+    /// The checks that no run with this lock has had, although their profile was played often enough.
+    pub fn missing_checks(&self, lock: Lock) -> Vec<Check> {
+        let is_missing = |check: &Check| {
+            self.profiles.iter().any(|(profile, runs)| {
+                runs.number >= SEEDS_FOR_ALL && is_due(*check, lock, *profile) && !runs.tally.checks.contains_key(check)
+            })
+        };
+        Check::VARIANTS.iter().copied().filter(is_missing).collect()
+    }
+
     /// The tally of all profiles together.
     pub fn total(&self) -> RunTally {
         let mut total = RunTally::default();
@@ -74,20 +86,38 @@ impl Summary {
     }
 }
 
+fn add_each<K: Copy + Ord>(sums: &mut BTreeMap<K, u64>, numbers: &BTreeMap<K, u64>) {
+    for (key, number) in numbers {
+        *sums.entry(*key).or_default() += number;
+    }
+}
+
 fn add(sum: &mut RunTally, one: &RunTally) {
     sum.simulated += one.simulated;
     sum.turns += one.turns;
     sum.terms += one.terms;
-    for (kind, number) in &one.faults {
-        *sum.faults.entry(kind).or_default() += number;
-    }
-    for (what, number) in &one.counts {
-        sum.count(what, *number);
-    }
-    for (edge, number) in &one.transitions {
-        *sum.transitions.entry(*edge).or_default() += number;
-    }
+    add_each(&mut sum.faults, &one.faults);
+    add_each(&mut sum.counts, &one.counts);
+    add_each(&mut sum.excuses, &one.excuses);
+    add_each(&mut sum.checks, &one.checks);
+    add_each(&mut sum.transitions, &one.transitions);
     sum.leaderless_after_heal = sum.leaderless_after_heal.max(one.leaderless_after_heal);
     sum.overlap = sum.overlap.max(one.overlap);
     sum.digest.add(one.digest);
+}
+
+/// Whether a large batch of this lock and profile must have the check.
+fn is_due(check: Check, lock: Lock, profile: FaultProfile) -> bool {
+    match check {
+        Check::WritesAtRest | Check::NamedSuccessor | Check::JobPods => profile == FaultProfile::Successors,
+        Check::DeadSuccessor | Check::LostWorker | Check::UnreadyPods | Check::SilentKubelet => {
+            profile == FaultProfile::Successors && lock != Lock::Queue
+        }
+        Check::NamedDeputy
+        | Check::RequestsAtRest
+        | Check::Outage
+        | Check::DeadDeputy
+        | Check::SilentLeader
+        | Check::FormerLeaderAlone => profile == FaultProfile::Deputies,
+    }
 }

@@ -9,6 +9,8 @@ use std::time::Duration;
 use bellwether_core::ids::{Revision, Term};
 
 use super::{InvariantResult, Node, broken};
+use crate::RunTally;
+use crate::excuses::{Excuse, UsedExcuses};
 
 /// A process that answers 200, and the term in its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +26,8 @@ struct Promise {
     by: Answering,
     /// In true time.
     until: u64,
+    /// Its leader has lost the lock without a fault of its own.
+    is_void: bool,
 }
 
 /// Which invariants apply to a process that answers 200.
@@ -43,9 +47,12 @@ pub(crate) enum LeaderKind {
 pub(crate) trait LockFacts {
     fn leader_kind(&self, one: Answering) -> LeaderKind;
 
-    /// Whether `other` knew the excused leader, and so must wait for the end of its lease nevertheless.
-    fn must_wait(&self, _other: Answering, _excused: Answering) -> bool {
-        false
+    /// Why `other` may lead beside a leader whose lock was taken. `None`: it can know of that leader, and must wait.
+    fn excuse(&self, other: Answering, former: Answering) -> Option<Excuse>;
+
+    /// The same for an answer from before [`Judge::void_promises`].
+    fn excuse_for_void_answer(&self, other: Answering, former: Answering) -> Option<Excuse> {
+        self.excuse(other, former)
     }
 
     /// Whether this machine cannot know the terms of an earlier history of the store.
@@ -64,12 +71,28 @@ pub(crate) struct Judge<F> {
     last: Option<Answering>,
     /// The leader of the highest term.
     highest: Option<Answering>,
+    /// The same for all histories of the store.
+    highest_ever: Option<Answering>,
     led: BTreeSet<Term>,
+    pub(crate) excuses: UsedExcuses,
 }
 
 impl<F: LockFacts> Judge<F> {
-    pub(crate) const fn with(facts: F) -> Self {
-        Self { facts, answering: Vec::new(), promises: Vec::new(), last: None, highest: None, led: BTreeSet::new() }
+    pub(crate) fn with(facts: F) -> Self {
+        Self {
+            facts,
+            answering: Vec::new(),
+            promises: Vec::new(),
+            last: None,
+            highest: None,
+            highest_ever: None,
+            led: BTreeSet::new(),
+            excuses: UsedExcuses::default(),
+        }
+    }
+
+    pub(crate) fn count_excuses(&self, tally: &mut RunTally) {
+        self.excuses.take().into_iter().for_each(|excuse| tally.excuse(excuse));
     }
 
     /// How many different terms were led.
@@ -94,13 +117,17 @@ impl<F: LockFacts> Judge<F> {
             match self.facts.leader_kind(one) {
                 LeaderKind::Holder => {
                     self.terms_only_grow(one, nodes)?;
+                    self.note_repeated_term(one, nodes);
                     self.answers_hold_for_their_validity(now, one)?;
                 }
-                LeaderKind::Revived => self.answers_hold_for_their_validity(now, one)?,
+                LeaderKind::Revived => {
+                    self.note_repeated_term(one, nodes);
+                    self.answers_hold_for_their_validity(now, one)?;
+                }
                 LeaderKind::Excused => {}
                 LeaderKind::Superseded => continue,
             }
-            self.record_promise(now, Promise { by: one, until: nodes[one.node].promise(now) });
+            self.record_promise(now, Promise { by: one, until: nodes[one.node].promise(now), is_void: false });
         }
         Ok(())
     }
@@ -123,8 +150,8 @@ impl<F: LockFacts> Judge<F> {
     /// that long without another request. So while an application may rely on one candidate's answer, no other
     /// candidate may answer 200.
     fn answers_hold_for_their_validity(&self, now: u64, one: Answering) -> InvariantResult {
-        let binds = |it: &&Promise| it.by.node != one.node && it.until > now && !self.gives_way(it.by, one);
-        let Some(Promise { by, until }) = self.promises.iter().find(binds) else { return Ok(()) };
+        let binds = |it: &&Promise| it.by.node != one.node && it.until > now && !self.may_break(it, one);
+        let Some(Promise { by, until, .. }) = self.promises.iter().find(binds) else { return Ok(()) };
         let (Answering { node, term, .. }, left) = (one, Duration::from_nanos(until - now));
         let what = format!("{node} leads {term} while an answer of {} for {} is good for {left:?}", by.node, by.term);
         broken("answers_hold_for_their_validity", what)
@@ -149,16 +176,33 @@ impl<F: LockFacts> Judge<F> {
         broken("terms_only_grow", format!("{} leads {} after {} led {}", one.node, one.term, other.node, other.term))
     }
 
+    /// A term that has not grown, and has passed all the same, has needed the excuse of a restore.
+    fn note_repeated_term(&mut self, one: Answering, nodes: &[Node]) {
+        match self.highest_ever.filter(|highest| one.term <= highest.term) {
+            None => self.highest_ever = Some(one),
+            Some(it) if it.term == one.term && nodes[it.node].identity == nodes[one.node].identity => {}
+            Some(_) => self.excuses.add(Excuse::RepeatedTerm),
+        }
+    }
+
+    fn may_break(&self, promise: &Promise, other: Answering) -> bool {
+        if promise.is_void {
+            self.excuses.allow(self.facts.excuse_for_void_answer(other, promise.by))
+        } else {
+            self.gives_way(promise.by, other)
+        }
+    }
+
     /// Whether `other` may lead although `one` answers 200, or has just done so.
     fn gives_way(&self, one: Answering, other: Answering) -> bool {
         match self.facts.leader_kind(one) {
             LeaderKind::Holder | LeaderKind::Revived => false,
-            LeaderKind::Excused | LeaderKind::Superseded => !self.facts.must_wait(other, one),
+            LeaderKind::Excused | LeaderKind::Superseded => self.excuses.allow(self.facts.excuse(other, one)),
         }
     }
 
     fn record_promise(&mut self, now: u64, new: Promise) {
-        if let Some(earlier) = self.promises.iter_mut().find(|earlier| earlier.by == new.by) {
+        if let Some(earlier) = self.promises.iter_mut().find(|earlier| earlier.by == new.by && !earlier.is_void) {
             earlier.until = earlier.until.max(new.until);
         } else {
             self.led.insert(new.by.term);
@@ -169,13 +213,13 @@ impl<F: LockFacts> Judge<F> {
 
     /// A term with this token that an application may still rely on, and for how long.
     pub(crate) fn promised(&self, now: u64, token: Revision) -> Option<(Term, Duration)> {
-        let promise = self.promises.iter().find(|it| it.by.term.token == token && it.until > now)?;
+        let promise = self.promises.iter().find(|it| it.by.term.token == token && it.until > now && !it.is_void)?;
         Some((promise.by.term, Duration::from_nanos(promise.until - now)))
     }
 
-    /// The machine has lost its lock without a fault of its own. Its earlier answers were true as far as it could know.
-    pub(crate) fn forget_promises(&mut self, node: usize) {
-        self.promises.retain(|promise| promise.by.node != node);
+    /// The machine has lost its lock without a fault of its own. Its earlier answers bind only those who have no excuse.
+    pub(crate) fn void_promises(&mut self, node: usize) {
+        self.promises.iter_mut().filter(|promise| promise.by.node == node).for_each(|promise| promise.is_void = true);
     }
 
     /// The store begins a new history, and may give out the same tokens again.

@@ -214,6 +214,7 @@ impl<S: Store> World<S> {
             self.play_calm_handovers();
         });
         self.record_result(played);
+        self.store.count_excuses(&mut self.tally);
         self.tally.simulated = Duration::from_nanos(self.now);
         RunOutcome { verdict: self.broken.map_or(Ok(()), Err), trace: self.trace, tally: self.tally }
     }

@@ -4,7 +4,7 @@ use bellwether_core::election::{Effect, Event, NamedDeputy, Settings, SharedReco
 use bellwether_core::timings::Timings;
 
 use super::{StoreFault, World};
-use crate::Scenario;
+use crate::{RunTally, Scenario};
 
 /// A store with everything that depends on it: its servers, the network to them, the adapter in each process, its
 /// faults and its invariants.
@@ -32,6 +32,9 @@ pub(crate) trait Store: Sized {
 
     /// Checks the invariants. This happens right before and right after each event.
     fn look(world: &mut World<Self>);
+
+    /// Adds the excuses that the judge has used to the tally, at the end of the run.
+    fn count_excuses(&self, tally: &mut RunTally);
 
     /// No fault begins after this time.
     fn faults_end(&self) -> u64;

@@ -6,8 +6,8 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 
 use bellwether_core::election::{PublicState, Reason};
-use simulation::runner::{Batch, Coverage, EDGES, EdgeKey, Play, Shrunk, shrink};
-use simulation::{FaultProfile, Lock, RunOutcome, RunTally, Scenario, Violation};
+use simulation::runner::{Batch, Coverage, EDGES, EdgeKey, Play, SEEDS_FOR_ALL, Shrunk, shrink};
+use simulation::{Check, FaultProfile, Lock, RunOutcome, RunTally, Scenario, Violation};
 
 const OPERATORS: Scenario = Scenario::of_seed(Lock::Etcd, 0, FaultProfile::Operators);
 
@@ -51,6 +51,15 @@ fn edges_that_are_never_taken_or_not_in_the_list_are_reported() {
     let coverage = Coverage::of(&summary, &OPERATORS).unwrap();
     assert_eq!(coverage.unseen.iter().map(|(_, edge)| edge.key).collect::<Vec<_>>(), [missing]);
     assert_eq!(coverage.unlisted, [(FaultProfile::Operators, odd, 0)]);
+}
+
+#[test]
+fn a_check_that_every_run_of_a_large_batch_skips_is_reported() {
+    let checks = [(Check::WritesAtRest, 1), (Check::JobPods, 1)].into();
+    let tally = RunTally { checks, ..RunTally::default() };
+    let batch = Batch::of(Scenario::of_seed(Lock::Queue, 0, FaultProfile::Successors), 0..SEEDS_FOR_ALL);
+    let summary = batch.play(&|_| RunOutcome { tally: tally.clone(), ..outcome(None) });
+    assert_eq!(summary.missing_checks(Lock::Queue), [Check::NamedSuccessor]);
 }
 
 fn shrunk(run: Play<'_>, left_out: Vec<usize>, is_stopped: bool) -> Shrunk {

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use simulation::runner::{Batch, Summary};
-use simulation::{FaultProfile, Lock, RunTally, Scenario, Simulated, run};
+use simulation::{Excuse, FaultProfile, Lock, RunTally, Scenario, Simulated, run};
 
 /// `None`: the variable is not set, or empty.
 fn number(variable: &str) -> Result<Option<u64>> {
@@ -49,6 +49,8 @@ mod quick {
             ensure!(unlisted.is_empty(), "edges that are not in the list: {unlisted:?}");
             ensure!(batch.seeds < SEEDS_FOR_ALL || unseen.is_empty(), "edges that were never taken: {unseen:?}");
         }
+        let missing = summary.missing_checks(lock);
+        ensure!(missing.is_empty(), "checks that every run has skipped: {missing:?}");
         println!("{profile:?}: {terms} terms, {:?}", summary.took);
         Ok(())
     }
@@ -104,7 +106,7 @@ fn with_any_faults_a_scheduled_time_is_taken_once() -> Result<()> {
 #[test]
 fn a_failover_repeats_only_a_run_that_the_store_has_forgotten() -> Result<()> {
     let total = play_jobs(FaultProfile::Failovers, seeds(200, 10_000)?)?;
-    let excused = count(&total, "starts that a lost write excuses");
+    let excused = total.excuses.get(&Excuse::ForgottenStart).copied().unwrap_or(0);
     ensure!(count(&total, "writes that went on from a lost one") > excused && excused > 0, "{total:?}");
     Ok(())
 }

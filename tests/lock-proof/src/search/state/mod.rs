@@ -240,7 +240,7 @@ impl State {
         let (slot, Stored { content: claim, .. }) = self.store.claims().first_key_value().expect("it was offered");
         let (slot, term) = (slot.clone(), Term { epoch: claim.by.epoch, token: claim.token });
         self.deleted = Some((term, self.now));
-        self.rights.edit().excuse(&slot, term);
+        self.rights.edit().end(&slot, term);
         self.store.edit().delete_claim(&slot);
     }
 

@@ -6,6 +6,7 @@ use bellwether_core::ids::Epoch;
 
 use super::MemberTurn;
 use super::RestoreSource;
+use crate::Excuse;
 use crate::clock::nanos;
 use crate::etcd::OperatorAction;
 use crate::etcd_lock::{EtcdWorld, EtcdWorldEvent};
@@ -91,7 +92,7 @@ impl EtcdWorld {
         }
         // The backup may be from just after an operator had deleted the key `held`.
         if let Some(lock) = self.store.cluster.lock().filter(|_| self.store.cluster.vetoes().held.is_none()) {
-            self.store.judge.record_exposure(lock.create_revision, false);
+            self.store.judge.record_exposure(lock.create_revision, Excuse::DeletedHeldKey);
         }
         self.note("etcd: the store is back, with less than it had");
     }

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_core::election::etcd::Call;
 use bellwether_core::ids::{LeaseId, Revision};
 
+use crate::Excuse;
+
 /// One stay of a process in the line. It ends when the process ends, leaves the line or registers with a new lease.
 #[derive(Clone, Debug, Default)]
 struct Stay {
@@ -21,8 +23,8 @@ struct Stay {
 #[derive(Debug)]
 pub(super) struct ExposedTerms {
     stays: Vec<Stay>,
-    /// For each such term, the machines that must wait for as long as this stay of theirs lasts.
-    terms: BTreeMap<Revision, BTreeMap<usize, u64>>,
+    /// For each such term its excuse, and the machines that must wait for as long as this stay of theirs lasts.
+    terms: BTreeMap<Revision, (Excuse, BTreeMap<usize, u64>)>,
 }
 
 impl ExposedTerms {
@@ -30,19 +32,21 @@ impl ExposedTerms {
         Self { stays: vec![Stay::default(); candidates], terms: BTreeMap::new() }
     }
 
-    pub(super) fn must_wait(&self, node: usize, token: Revision) -> bool {
-        self.terms.get(&token).is_none_or(|waiting| waiting.get(&node) == Some(&self.stays[node].number))
+    /// Why this machine need not wait for the term.
+    pub(super) fn excuse(&self, node: usize, token: Revision) -> Option<Excuse> {
+        let (excuse, waiting) = self.terms.get(&token)?;
+        (waiting.get(&node) != Some(&self.stays[node].number)).then_some(*excuse)
     }
 
-    /// No candidate can know that this term may go on.
-    pub(super) fn expose(&mut self, token: Revision) {
-        self.terms.insert(token, BTreeMap::new());
-    }
-
-    /// The prefix was deleted. The candidates in line can know that.
-    pub(super) fn expose_to_newcomers(&mut self, token: Revision) {
-        let in_line = self.stays.iter().enumerate().filter(|(_, stay)| stay.is_registered);
-        self.terms.entry(token).or_insert_with(|| in_line.map(|(node, stay)| (node, stay.number)).collect());
+    /// No candidate can know that this term may go on. Only a deleted prefix leaves a trace, for the candidates in line.
+    pub(super) fn expose(&mut self, token: Revision, excuse: Excuse) {
+        if excuse == Excuse::JoinedAfterDeletion {
+            let in_line = self.stays.iter().enumerate().filter(|(_, stay)| stay.is_registered);
+            let waiting = in_line.map(|(node, stay)| (node, stay.number)).collect();
+            self.terms.entry(token).or_insert((excuse, waiting));
+        } else if self.terms.get(&token).is_none_or(|(first, _)| *first == Excuse::JoinedAfterDeletion) {
+            self.terms.insert(token, (excuse, BTreeMap::new()));
+        }
     }
 
     pub(super) fn protect(&mut self, token: Revision) {

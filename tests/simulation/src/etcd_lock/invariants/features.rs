@@ -7,6 +7,7 @@ use bellwether_core::election::etcd::{Call, LockKey};
 use bellwether_core::ids::{Revision, Term};
 
 use super::{Answering, EtcdJudge, InvariantResult, broken, lead_time_max};
+use crate::Excuse;
 use crate::world::{LeaderKind, LockFacts as _, Node};
 
 /// A command that exists at this instant, or a part of it.
@@ -37,7 +38,11 @@ impl EtcdJudge {
         for one in alive(nodes) {
             let was_superseded = self.facts.superseded_terms.contains(&(one.node, one.term.token))
                 && nodes[one.node].running_work() != Some(one.term);
-            let is_judged = now > nodes[one.node].guest_excused_until && !was_superseded;
+            let was_frozen = now <= nodes[one.node].guest_excused_until;
+            let is_judged = !was_frozen && !was_superseded;
+            if !is_judged && lock.is_none_or(|lock| lock.create_revision != one.term.token) {
+                self.excuses.add(if was_frozen { Excuse::FrozenCommand } else { Excuse::CopiedStateFolder });
+            }
             let until = self.facts.superseded[one.node].or_else(|| self.facts.taken_away.get(&one.term.token).copied());
             if let Some(taken) = until {
                 work_ends_with_the_report_and_the_stop_time(now, one, taken, &nodes[one.node])?;
@@ -75,7 +80,8 @@ impl EtcdJudge {
     /// The same for a command whose lock key somebody has removed, as far as the other candidates can know that.
     fn nobody_leads_beside_a_protected_command(&self, one: Alive) -> InvariantResult {
         let of = Answering { node: one.node, life: one.life, term: one.term };
-        match self.answering().iter().find(|other| other.term > one.term && self.facts.must_wait(**other, of)) {
+        let must_wait = |other: Answering| !self.excuses.allow(self.facts.excuse(other, of));
+        match self.answering().iter().find(|other| other.term > one.term && must_wait(**other)) {
             Some(later) => broken(CHILD_INVARIANT, format!("{one:?} beside {later:?}")),
             None => Ok(()),
         }

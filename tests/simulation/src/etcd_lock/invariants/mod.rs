@@ -8,6 +8,7 @@ use std::time::Duration;
 use bellwether_core::election::etcd::{Call, Layout, LockKey, WatchedChange};
 use bellwether_core::ids::{LeaseId, Revision, Term};
 
+use crate::Excuse;
 use crate::world::{Answering, InvariantResult, Judge, LeaderKind, LockFacts, Node, broken};
 
 mod deletions;
@@ -73,8 +74,13 @@ impl LockFacts for EtcdFacts {
         }
     }
 
-    fn must_wait(&self, other: Answering, excused: Answering) -> bool {
-        self.superseded[excused.node].is_none() && self.exposed.must_wait(other.node, excused.term.token)
+    fn excuse(&self, other: Answering, former: Answering) -> Option<Excuse> {
+        let of_twin = self.superseded[former.node].map(|_| Excuse::CopiedStateFolder);
+        of_twin.or_else(|| self.exposed.excuse(other.node, former.term.token))
+    }
+
+    fn excuse_for_void_answer(&self, _: Answering, _: Answering) -> Option<Excuse> {
+        Some(Excuse::CopiedStateFolder)
     }
 
     /// After a wipe, only a candidate that knows a later revision than the store has can know about it.
@@ -125,6 +131,7 @@ impl EtcdJudge {
                 twins::superseded_ends_by_until(now, one, since, node)?;
             } else if let Some(&at) = self.facts.taken_away.get(&one.term.token) {
                 self.overlap_ends_with_the_report_and_by_until(now, one, at, node)?;
+                self.excuses.add(Excuse::UnnoticedDeletion);
             } else {
                 no_leader_without_lease_and_key(one, node, lock, &has_lease)?;
             }
@@ -215,7 +222,7 @@ impl EtcdJudge {
                 resign_deletes_only_own_key(node, self.facts.leases.get(lease).copied(), call)?;
                 if self.has_twin(node) {
                     self.facts.excused_tokens.insert(*create_revision);
-                    self.facts.exposed.expose(*create_revision);
+                    self.facts.exposed.expose(*create_revision, Excuse::CopiedStateFolder);
                 }
             }
             Call::Move { from, to, .. } => {
@@ -231,7 +238,7 @@ impl EtcdJudge {
                 if self.facts.restored_term == Some(*token) {
                     self.facts.excused_tokens.insert(*token);
                     // The release also deletes the key `held`.
-                    self.facts.exposed.expose(*token);
+                    self.facts.exposed.expose(*token, Excuse::RestoredDeputy);
                 }
             }
             Call::Probe
@@ -256,8 +263,8 @@ impl EtcdJudge {
         Ok(())
     }
 
-    /// The next change of the lock key is an operator's.
-    pub(crate) fn record_operator_action(&mut self) {
+    /// The next change of the lock key comes neither from a candidate nor from the end of a lease.
+    pub(crate) fn record_outside_change(&mut self) {
         self.facts.excused_tokens.extend(self.facts.lock.as_ref().map(|lock| lock.create_revision));
     }
 
@@ -266,13 +273,9 @@ impl EtcdJudge {
         self.facts.exposed.protect(token);
     }
 
-    /// An operator has revoked the lease of this term, or has deleted its key `held` or the prefix.
-    pub(crate) fn record_exposure(&mut self, token: Revision, is_of_prefix: bool) {
-        if is_of_prefix {
-            self.facts.exposed.expose_to_newcomers(token);
-        } else {
-            self.facts.exposed.expose(token);
-        }
+    /// This term has lost its key `held`.
+    pub(crate) fn record_exposure(&mut self, token: Revision, excuse: Excuse) {
+        self.facts.exposed.expose(token, excuse);
     }
 
     pub(crate) fn record_restore(&mut self) {
@@ -302,8 +305,10 @@ impl EtcdJudge {
         }
         let by_twin = old.lease.is_some_and(|lease| self.facts.excused_leases.contains(&lease));
         if self.facts.excused_tokens.contains(&token) || by_twin {
-            if by_twin || self.facts.layout == Layout::Queue {
-                self.facts.exposed.expose(token);
+            if by_twin {
+                self.facts.exposed.expose(token, Excuse::CopiedStateFolder);
+            } else if self.facts.layout == Layout::Queue {
+                self.facts.exposed.expose(token, Excuse::DeletedQueueKey);
             }
             self.facts.taken_away.entry(token).or_insert(now);
             return Ok(());

@@ -111,14 +111,14 @@ impl JudgeFixture {
     /// first one has not been notified.
     pub(super) fn with_lock_taken_away(now: u64) -> Self {
         let mut fixture = Self::with_lock_deleted(now);
-        fixture.judge.record_exposure(Revision(10), false);
+        fixture.judge.record_exposure(Revision(10), Excuse::RevokedLease);
         fixture
     }
 
     /// The same, but the operator deletes only the lock key.
     fn with_lock_deleted(now: u64) -> Self {
         let mut fixture = Self::with_a_leader();
-        fixture.judge.record_operator_action();
+        fixture.judge.record_outside_change();
         fixture.lock_becomes(now, None).expect("the lock may be lost here");
         fixture.lock_becomes(now, Some(key(1, 20))).expect("the lock was free");
         // Only the limit of the invariant ends these two terms.
@@ -396,7 +396,7 @@ fn a_deleted_prefix_excuses_only_a_candidate_that_enters_the_line_afterwards() {
     let record = CandidateRecord::new(Epoch(0), WallTime::from_unix_nanos(0));
     fixture.judge.record_call(1, &Call::Register { lease: lease(1), record }).unwrap();
     fixture.judge.record_registration(1, Some(lease(1)));
-    fixture.judge.record_exposure(Revision(10), true);
+    fixture.judge.record_exposure(Revision(10), Excuse::JoinedAfterDeletion);
     assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 2)), "at_most_one_leader_answers");
     fixture.judge.record_process_start(1);
     fixture.look(5 * SECOND + 2).unwrap();
@@ -405,12 +405,12 @@ fn a_deleted_prefix_excuses_only_a_candidate_that_enters_the_line_afterwards() {
 #[test]
 fn an_operator_excuses_the_loss_of_the_lock_that_the_command_hits_and_of_no_other() {
     let mut hit = JudgeFixture::with_a_leader();
-    hit.judge.record_operator_action();
+    hit.judge.record_outside_change();
     remove_lock(&mut hit, 5 * SECOND + 1).unwrap();
 
     let mut next = JudgeFixture::without_leader();
     next.lock_becomes(0, Some(key(1, 5))).unwrap();
-    next.judge.record_operator_action();
+    next.judge.record_outside_change();
     next.lock_becomes(5 * SECOND, None).unwrap();
     next.change_leader(5 * SECOND, 0, term(0, 10)).unwrap();
     assert_eq!(violated_invariant(&remove_lock(&mut next, 5 * SECOND + 1)), "answers_hold_for_their_validity");
@@ -428,13 +428,13 @@ fn a_wipe_clears_what_the_judge_knows_about_keys() {
     fixture.judge.record_lock_report(0, Some(term(0, 10)), &WatchedChange::Deleted(Revision(11)));
     fixture.judge.record_store_wipe(wiped_at);
     fixture.lock_becomes(wiped_at, Some(key(0, 10))).unwrap();
-    fixture.judge.record_operator_action();
-    fixture.judge.record_exposure(Revision(10), false);
+    fixture.judge.record_outside_change();
+    fixture.judge.record_exposure(Revision(10), Excuse::RevokedLease);
     fixture.lock_becomes(wiped_at + 1, Some(key(1, 20))).unwrap();
     fixture.look(wiped_at + 1).unwrap();
     // It forgets which lock the operator meant: there is no excuse for another one with the same revision.
     let mut fixture = JudgeFixture::with_a_leader();
-    fixture.judge.record_operator_action();
+    fixture.judge.record_outside_change();
     fixture.judge.record_store_wipe(wiped_at);
     let verdict = remove_lock(&mut fixture, wiped_at + 1);
     assert_eq!(violated_invariant(&verdict), "answers_hold_for_their_validity");

@@ -21,7 +21,7 @@ impl EtcdJudge {
             if let Some(lock) = &self.facts.lock {
                 self.facts.superseded_terms.insert((other, lock.create_revision));
             }
-            self.forget_promises(other);
+            self.void_promises(other);
         }
     }
 

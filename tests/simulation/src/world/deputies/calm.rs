@@ -9,7 +9,7 @@ use super::episodes::{OUTAGES, Step, StoreFault};
 use super::{Requests, rules};
 use crate::clock::nanos;
 use crate::world::{InvariantResult, MachineFault, Node, SHORTEST_LEASE, Store, World};
-use crate::{FaultProfile, Lock};
+use crate::{Check, Excuse, FaultProfile, Lock};
 
 /// The time after which a leader reports that it has no deputy.
 const NAMED_WITHIN: Duration = Duration::from_secs(20);
@@ -70,13 +70,17 @@ impl<S: Store> World<S> {
         for node in &mut self.nodes {
             (node.dies_at_release, node.pause_in_turn) = (None, None);
         }
+        self.tally.excuse_if(self.are_ports_blocked(), Excuse::BlockedPort);
         self.wait_for_deputy();
         self.count_requests_at_rest();
-        // Priorities and client-go have their own say in who leads next.
-        if !self.has_succession() && !self.store.has_other_programs() && !self.has_twins() {
+        // The profile `successors` needs all its candidates for its own checks.
+        if !self.has_succession()
+            && !self.tally.excuse_if(self.store.has_other_programs(), Excuse::ClientGoClaims)
+            && !self.excuses_twins()
+        {
             self.play_outage();
-            // A front of one may be the key of the dead deputy. Then nobody watches the lock until that key expires.
-            if self.others() != FaultProfile::LongLines {
+            let has_long_line = self.others() == FaultProfile::LongLines;
+            if !self.tally.excuse_if(has_long_line, Excuse::LongLine) {
                 self.play_dead_deputy();
             }
             self.play_silent_leader();
@@ -124,6 +128,7 @@ impl<S: Store> World<S> {
         };
         let has_best = |world: &Self| named(world).is_some_and(|named| world.best_deputies(leader).contains(&named));
         self.run_for(most, has_best);
+        self.tally.count_check(Check::NamedDeputy);
         self.record_result(rules::a_deputy_is_named(leader, named(self), &self.best_deputies(leader), most));
         // The leader learns that its write has succeeded.
         self.run_for(PING_INTERVAL, |_| false);
@@ -133,7 +138,8 @@ impl<S: Store> World<S> {
     }
 
     fn count_requests_at_rest(&mut self) {
-        let Some(leader) = self.leader().filter(|_| !self.has_twins()) else { return };
+        let Some(leader) = self.leader().filter(|_| !self.excuses_twins()) else { return };
+        self.tally.count_check(Check::RequestsAtRest);
         let span = if self.are_ports_blocked() { BLOCKED_REST } else { REST };
         // A late result of a fault, such as the move of a lease, can fall into the first span. A lasting cost is in both.
         let verdict = self.count_requests(leader, span).or_else(|_| self.count_requests(leader, span));
@@ -143,6 +149,7 @@ impl<S: Store> World<S> {
     fn count_requests(&mut self, leader: usize, span: Duration) -> InvariantResult {
         self.deputies().members.iter_mut().for_each(|member| member.sent = Requests::default());
         let was_waiting: Vec<bool> = self.nodes.iter().map(Node::waits_for_name).collect();
+        self.tally.excuse_if(was_waiting.contains(&true), Excuse::SharedIdentity);
         self.check_no_gap(leader, span, "nothing");
         (0..self.nodes.len()).filter(|node| !was_waiting[*node]).try_for_each(|node| {
             let most = self.requests_without_deputy(node, leader, span);
@@ -198,12 +205,15 @@ impl<S: Store> World<S> {
         let needed =
             it.safety_margin() + it.stop_time() + it.keepalive_interval() + it.attempt_timeout() + RETURN_SLACK;
         let is_shortened = self.store.shared_record().is_some_and(|record| record.note.lease_change.is_some());
+        if is_shortened {
+            return self.tally.excuse(Excuse::RaisedLease);
+        }
         // The leader's clock may be fast.
-        let Some(lasts) = (it.lease_ttl() * 14 / 15).checked_sub(needed).filter(|_| !is_shortened) else { return };
+        let Some(lasts) = (it.lease_ttl() * 14 / 15).checked_sub(needed) else { return };
         let kind = self.deputies().random.pick(&OUTAGES);
         self.take_step(leader, Step::Store(StoreFault::Outage { kind, lasts }));
         self.check_no_gap(leader, lasts + it.attempt_timeout() * 2 + RETURN_SLACK, "an outage of the store");
-        self.tally.count("outages without a gap", 1);
+        self.tally.count_check(Check::Outage);
     }
 
     /// The deputy dies for good, if another standby can take its place. Otherwise it is restarted.
@@ -216,7 +226,7 @@ impl<S: Store> World<S> {
         let is_lost = may_be_lost && self.deputies().random.coin();
         self.take_step(deputy, if is_lost { Step::Lost { rest } } else { Step::Machine(MachineFault::Kill { rest }) });
         self.check_no_gap(leader, promise.failover_time, "the death of its deputy");
-        self.tally.count("dead deputies without a gap", 1);
+        self.tally.count_check(Check::DeadDeputy);
         if stays_dead {
             let it = self.nodes[leader].timings;
             let most = (it.of_sessions().lease_ttl() + it.keepalive_interval()) * 15 / 14 + SILENCE_NOTICED_WITHIN;
@@ -253,17 +263,17 @@ impl<S: Store> World<S> {
         self.take_step(leader, step);
         let back_at = self.now + nanos(most);
         self.run_until(back_at);
-        // A limit: an older version has dropped the deputy from the last renewal, before the deputy saw that.
+        // An older version has dropped the deputy from the last renewal, before the deputy saw that.
         if let Some(record) = self.store.shared_record()
             && record
                 .term()
                 .is_some_and(|term| term.peer.is_none() && term.holder.identity() == self.nodes[leader].identity)
             && record.spec.renewed != self.member(deputy).seen_with_deputy
         {
-            return self.tally.count("deputies that an older version has hidden", 1);
+            return self.tally.excuse(Excuse::HiddenDeputy);
         }
         self.record_result(rules::a_silent_leader_is_replaced_in_time(leader, self.leader(), most));
-        self.tally.count("silent leaders replaced", 1);
+        self.tally.count_check(Check::SilentLeader);
         self.leave_alone(leader);
     }
 
@@ -285,11 +295,12 @@ impl<S: Store> World<S> {
         // A new process waits for the answers of the old one.
         let most = LEADS_AGAIN_WITHIN + self.nodes[former].timings.answer_validity();
         self.run_for(most, |world| world.leader() == Some(former));
-        // A limit: its work cannot be stopped within the shorter lease that another candidate has just led with.
+        // Its work cannot be stopped within the shorter lease that another candidate has just led with.
         let reason = self.nodes[former].process.as_ref().and_then(|process| process.published.not_leading.as_ref());
         if matches!(reason, Some(NotLeading::LeaseRaised { .. })) {
-            return;
+            return self.tally.excuse(Excuse::RaisedLease);
         }
+        self.tally.count_check(Check::FormerLeaderAlone);
         self.record_result(rules::a_released_leader_can_lead_again(former, self.leader(), most));
     }
 }

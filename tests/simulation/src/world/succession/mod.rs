@@ -20,7 +20,7 @@ pub(crate) use pods::PodFault;
 use super::{MachineFault, Node, SHORTEST_LEASE, Store, World, WorldEvent};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
-use crate::{Lock, Scenario};
+use crate::{Check, Excuse, Lock, Scenario};
 
 /// Priorities are below this number. There are few, so that candidates often have the same.
 const PRIORITIES: u16 = 4;
@@ -263,6 +263,15 @@ impl<S: Store> World<S> {
         self.nodes.iter().any(|it| self.nodes.iter().filter(|other| other.identity == it.identity).count() > 1)
     }
 
+    pub(super) fn excuses_twins(&mut self) -> bool {
+        self.tally.excuse_if(self.has_twins(), Excuse::SharedIdentity)
+    }
+
+    fn excuses_queue(&mut self) -> bool {
+        let is_queue = self.succession().lock == Lock::Queue;
+        self.tally.excuse_if(is_queue, Excuse::QueueOrder)
+    }
+
     pub(crate) fn leader(&self) -> Option<usize> {
         self.nodes.iter().position(|node| node.answers(self.now).is_some())
     }
@@ -353,20 +362,19 @@ impl<S: Store> World<S> {
                 node.dies_at_release = None;
             }
             self.check_rest();
-            if !self.store.has_other_programs() {
-                self.play_calm_workers();
+            if self.store.has_other_programs() {
+                return self.tally.excuse(Excuse::ClientGoClaims);
             }
-            for _ in 0..if self.store.has_other_programs() { 0 } else { CALM_HANDOVERS } {
+            self.play_calm_workers();
+            for _ in 0..CALM_HANDOVERS {
                 self.hand_over_calmly();
             }
-            if !self.store.has_other_programs() {
-                if self.succession().random.once_in(3) {
-                    self.play_calm_jobs();
-                } else {
-                    self.play_calm_pods();
-                }
-                self.name_a_dead_candidate();
+            if self.succession().random.once_in(3) {
+                self.play_calm_jobs();
+            } else {
+                self.play_calm_pods();
             }
+            self.name_a_dead_candidate();
         }
     }
 
@@ -381,7 +389,9 @@ impl<S: Store> World<S> {
             let it = &self.nodes[node];
             // One of two processes with the same name keeps trying to register, and names no leader.
             let has_twin = self.nodes.iter().filter(|other| other.identity == it.identity).count() > 1;
-            let Some(process) = it.process.as_ref().filter(|_| !has_twin && !was_waiting[node]) else { continue };
+            let is_excused = self.tally.excuse_if(has_twin || was_waiting[node], Excuse::SharedIdentity);
+            let Some(process) = it.process.as_ref().filter(|_| !is_excused) else { continue };
+            self.tally.count_check(Check::WritesAtRest);
             // In PostgreSQL a holder leads for the shortest lease that the row has named lately.
             let interval = if lock == Lock::Postgres { SHORTEST_LEASE / 10 } else { it.timings.keepalive_interval() };
             let interval = (leader == Some(node) && !lock.is_in_etcd()).then_some(interval);
@@ -403,8 +413,11 @@ impl<S: Store> World<S> {
     /// In a queue and for an older version, the entry must do.
     fn name_a_dead_candidate(&mut self) {
         let Succession { has_pods, lock, older_writes_until, .. } = *self.succession();
-        let all_accept = lock == Lock::Etcd || (lock != Lock::Queue && older_writes_until == 0);
-        let Some(leader) = self.leader().filter(|_| self.broken.is_none() && !has_pods && all_accept) else { return };
+        let Some(leader) = self.leader().filter(|_| self.broken.is_none() && !has_pods) else { return };
+        let has_older = !lock.is_in_etcd() && older_writes_until > 0;
+        if self.excuses_queue() || self.tally.excuse_if(has_older, Excuse::OlderSuccessor) {
+            return;
+        }
         let is_unique = |node: &Node| self.nodes.iter().filter(|other| other.identity == node.identity).count() == 1;
         let is_standby = |node: &usize| *node != leader && self.nodes[*node].can_lead();
         let Some(dead) = (0..self.nodes.len()).filter(is_standby).find(|it| is_unique(&self.nodes[*it])) else {
@@ -412,6 +425,7 @@ impl<S: Store> World<S> {
         };
         let term = self.nodes[leader].answers(self.now);
         self.note(format!("{dead} dies, and {leader} is asked to hand over to it"));
+        self.tally.count_check(Check::DeadSuccessor);
         self.strike(dead, MachineFault::Kill { rest: HANDOVER_TIME_MAX });
         self.ask_to_hand_over(leader, dead, Duration::ZERO);
         self.run_for(SUCCESSOR_CHECK_TIMEOUT * 2, |_| false);
@@ -441,6 +455,10 @@ impl<S: Store> World<S> {
         self.run_for(HANDOVER_TIME_MAX, |world| world.leader().is_some());
         let must_wait = successor.is_some_and(|it| self.succession().members[it].waited_after_deletion_at >= asked_at);
         let next = self.leader().map(|next| &self.nodes[next].identity);
+        self.tally.excuse_if(is_not_next, Excuse::QueueOrder);
+        if successor.is_some() && !is_not_next {
+            self.tally.count_check(Check::NamedSuccessor);
+        }
         self.record_result(match successor.filter(|_| !is_not_next) {
             Some(_) if must_wait && next.is_some() => Ok(()),
             Some(successor) => rules::the_successor_leads_next(&self.nodes[successor].identity, next),

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, LockCheck, PodCondition, SILENT_KUBELET_TIMEOUT};
+use bellwether_core::election::{Event, LockCheck, PodCondition, SILENT_KUBELET_TIMEOUT, STANDBYS_MAX};
 
 use super::{ENTRY_TTLS_MAX, HANDOVER_TIME_MAX, SETTLING_TIME, rules};
-use crate::Lock;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::world::{MachineFault, Store, World, WorldEvent};
+use crate::{Check, Excuse};
 
 /// Some faults of a pod last for longer than a leader waits for its kubelet.
 const FAULT_TIME_MAX: Duration = Duration::from_secs(25);
@@ -89,7 +89,7 @@ impl<S: Store> World<S> {
 
     /// Without other faults: some standbys are not ready, and then the leader stops, or its kubelet does.
     pub(super) fn play_calm_pods(&mut self) {
-        if !self.succession().has_pods || self.succession().lock == Lock::Queue || self.has_twins() {
+        if !self.succession().has_pods || self.excuses_queue() || self.excuses_twins() {
             return;
         }
         let Some(leader) = self.leader() else { return };
@@ -116,17 +116,25 @@ impl<S: Store> World<S> {
         self.run_for(most, |world| world.leader().is_some_and(|next| next != leader));
         let next = self.leader().filter(|next| *next != leader).map(|next| conditions[next]);
         let offered: Vec<PodCondition> = standbys.iter().map(|node| conditions[*node]).collect();
-        self.record_result(if is_silent {
-            let has_stayed = self.nodes[leader].answers(self.now) == term;
-            rules::a_silent_kubelet_costs_a_term_only_for_a_ready_pod(&offered, next, has_stayed)
-        } else {
-            rules::a_ready_pod_leads_next(&offered, next)
-        });
+        if !is_silent {
+            self.tally.count_check(Check::UnreadyPods);
+            return self.record_result(rules::a_ready_pod_leads_next(&offered, next));
+        }
+        self.tally.count_check(Check::SilentKubelet);
+        let has_stayed = self.nodes[leader].answers(self.now) == term;
+        let verdict = rules::a_silent_kubelet_costs_a_term_only_for_a_ready_pod(&offered, next, has_stayed);
+        let unknown = offered.iter().filter(|condition| **condition == PodCondition::Unknown).count();
+        let may_be_hidden = unknown >= STANDBYS_MAX && self.store.shared_record().is_some();
+        if !self.tally.excuse_if(verdict.is_err() && has_stayed && may_be_hidden, Excuse::FullList) {
+            self.record_result(verdict);
+        }
     }
 
     /// Without other faults: the leader's pod turns out to be a Job's, and so do most others.
     pub(super) fn play_calm_jobs(&mut self) {
-        let Some(leader) = self.leader().filter(|_| self.succession().has_pods && !self.has_twins()) else { return };
+        let Some(leader) = self.leader().filter(|_| self.succession().has_pods && !self.excuses_twins()) else {
+            return;
+        };
         let term = self.nodes[leader].answers(self.now);
         let is_job: Vec<bool> =
             (0..self.nodes.len()).map(|node| node == leader || !self.succession().random.once_in(3)).collect();
@@ -146,6 +154,7 @@ impl<S: Store> World<S> {
             self.run_for(HANDOVER_TIME_MAX, job_leads);
         }
         let has_stayed = self.nodes[leader].answers(self.now) == term;
+        self.tally.count_check(Check::JobPods);
         self.record_result(rules::a_job_leads_only_while_no_other_pod_can(has_other, job_leads(self), has_stayed));
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{PodCondition, PublicState, STANDBYS_MAX, View};
+use bellwether_core::election::{PodCondition, PublicState, View};
 use bellwether_core::ids::{Address, Identity, Priority, Term};
 use bellwether_core::time::Instant;
 use bellwether_core::workers::WORKER_TIMEOUT;
@@ -103,16 +103,14 @@ pub(super) fn a_job_leads_only_while_no_other_pod_can(
     check("a_job_leads_only_while_no_other_pod_can", if has_other { !job_leads } else { has_stayed }, what)
 }
 
-/// If a control plane loses all its kubelets, no pod is ready, and a handover would only cost a term. A record's list
-/// can be full of standbys that say nothing, and then its leader knows of no ready one.
+/// If a control plane loses all its kubelets, no pod is ready, and a handover would only cost a term.
 pub(super) fn a_silent_kubelet_costs_a_term_only_for_a_ready_pod(
     offered: &[PodCondition],
     next: Option<PodCondition>,
     has_stayed: bool,
 ) -> InvariantResult {
-    let may_be_hidden = offered.iter().filter(|condition| **condition == PodCondition::Unknown).count() >= STANDBYS_MAX;
     let is_right = match next {
-        None => has_stayed && (may_be_hidden || !offered.contains(&PodCondition::Ready)),
+        None => has_stayed && !offered.contains(&PodCondition::Ready),
         Some(next) => next == PodCondition::Ready,
     };
     let what = || format!("the standbys were {offered:?}, the next leader is {next:?}, same term: {has_stayed}");

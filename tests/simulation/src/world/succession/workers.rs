@@ -6,7 +6,7 @@ use bellwether_core::election::Event;
 use bellwether_core::workers::{WORKER_TIMEOUT, Worker, WorkerLoss, WorkerReport};
 
 use super::{ENTRY_TTLS_MAX, HANDOVER_TIME_MAX, SETTLING_TIME, STEP, rules};
-use crate::Lock;
+use crate::Check;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::world::{Store, World, WorldEvent};
@@ -63,10 +63,11 @@ impl<S: Store> World<S> {
 
     /// Without other faults: the leader's worker ends, on this replica or on all. Afterwards all have one again.
     pub(super) fn play_calm_workers(&mut self) {
-        if !self.succession().has_workers || self.succession().lock == Lock::Queue || self.has_twins() {
+        if !self.succession().has_workers || self.excuses_queue() || self.excuses_twins() {
             return;
         }
         let Some(leader) = self.leader() else { return };
+        self.tally.count_check(Check::LostWorker);
         if self.succession().random.once_in(4) {
             self.fail_everywhere();
         } else {
