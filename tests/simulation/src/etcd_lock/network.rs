@@ -93,12 +93,14 @@ pub(crate) struct Network {
     links: Vec<Vec<Link>>,
     random: SeededRandom,
     calm: bool,
+    /// By how much watch events may be late, and until when.
+    late_events: (Duration, u64),
 }
 
 impl Network {
     pub(crate) fn new(seed: u64, candidates: usize, members: usize) -> Self {
         let links = (0..candidates).map(|_| (0..members).map(|_| Link::default()).collect()).collect();
-        Self { links, random: SeededRandom::of(seed, "network"), calm: false }
+        Self { links, random: SeededRandom::of(seed, "network"), calm: false, late_events: (Duration::ZERO, 0) }
     }
 
     /// From now on nothing is lost, and little is slow.
@@ -186,6 +188,16 @@ impl Network {
             _ => Duration::from_millis(3),
         };
         self.random.nanos(Duration::from_micros(100), most)
+    }
+
+    pub(crate) const fn delay_events(&mut self, most: Duration, until: u64) {
+        self.late_events = (most, until);
+    }
+
+    /// How much longer than other messages a watch event takes that leaves now.
+    pub(crate) fn event_delay(&mut self, now: u64) -> u64 {
+        let (most, until) = self.late_events;
+        if now < until && !self.calm { self.random.nanos(Duration::ZERO, most) } else { 0 }
     }
 
     /// If a request arrives a second time: how much later.

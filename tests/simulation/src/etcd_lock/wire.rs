@@ -330,6 +330,9 @@ impl EtcdWorld {
     fn send_answer(&mut self, answer: AnswerInFlight) {
         let AnswerInFlight { node, member, waiting, .. } = answer;
         let mut at = self.now + self.store.network.delay(self.now, node, member, Direction::Back);
+        if let AnswerContent::Event(EtcdEvent::WatchChanged { .. }) = answer.what {
+            at += self.store.network.event_delay(self.now);
+        }
         if self.nodes[node].life == answer.life {
             let adapter = &mut self.store.adapters[node];
             let last_back = match waiting {

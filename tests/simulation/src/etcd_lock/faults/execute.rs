@@ -30,6 +30,10 @@ impl EtcdWorld {
             SimulatedFault::Repeat { who, which, lasts } => self.add_condition(who, which, lasts, Condition::Repeating),
             SimulatedFault::Fade { ways, slow, gone } => self.last_renewal(ways, slow, gone, None),
             SimulatedFault::Watch { who, trouble, nth } => self.inject_watch_fault(who, trouble, nth),
+            SimulatedFault::LateEvents { most, lasts } => {
+                self.store.network.delay_events(most, self.now + nanos(lasts));
+                true
+            }
             SimulatedFault::Machine(who, fault) => {
                 let hit: Vec<bool> = self.each_node(who).into_iter().map(|node| self.strike(node, fault)).collect();
                 hit.contains(&true)

@@ -10,7 +10,7 @@ use crate::scenario::FaultProfile;
 
 /// After this time without its leader, etcd has elected another one, whatever its random delays: two election timeouts
 /// and a bit.
-const ELECTED_WITHIN: Duration = Duration::from_millis(2300);
+pub(super) const ELECTED_WITHIN: Duration = Duration::from_millis(2300);
 /// How long after the end of a fault all members have caught up.
 const WELL_WITHIN: Duration = Duration::from_secs(3);
 

@@ -2,6 +2,7 @@
 
 mod execute;
 mod last_renewal;
+mod late_changes;
 mod members;
 mod operators;
 mod plan;
@@ -95,6 +96,11 @@ pub(crate) enum SimulatedFault {
         who: CandidateTarget,
         trouble: WatchTrouble,
         nth: usize,
+    },
+    /// The events of all watches are late by up to this duration. Responses are not.
+    LateEvents {
+        most: Duration,
+        lasts: Duration,
     },
     // ---- processes and machines
     Machine(CandidateTarget, MachineFault),
@@ -242,6 +248,7 @@ impl SimulatedFault {
             Self::Watch { trouble: WatchTrouble::Ends, .. } => "watch ended",
             Self::Watch { trouble: WatchTrouble::LosesNext, .. } => "watch loses a change",
             Self::Watch { trouble: WatchTrouble::Silent, .. } => "watch silently dead",
+            Self::LateEvents { .. } => "watch events late",
             Self::Machine(_, fault) => fault.kind(),
             Self::ResignUnderConfirm { .. } => "resign under a confirm",
             Self::RenewCredentials { .. } => "credentials renewed",

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::late_changes::plan_late_changes;
 use super::restarts::{RestartPlanner, plan_feature_faults};
 use super::{CandidateTarget, MemberFault, MemberTarget, OperatorFault, PlannedFault, SimulatedFault, WatchTrouble};
 use crate::clock::nanos;
@@ -44,6 +45,7 @@ pub(crate) fn plan(scenario: &Scenario, setup: &Setup) -> Vec<PlannedFault> {
     if scenario.profile == FaultProfile::Operators && !scenario.bare {
         planner.add_mistakes(&mut plan);
     }
+    plan.extend(plan_late_changes(scenario, setup));
     plan
 }
 
