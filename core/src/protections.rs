@@ -28,7 +28,7 @@ pub enum Protection {
     NoLeaseMove,
     /// A claim in etcd requires and creates only the lock key.
     NoHeldKey,
-    /// A leader that has lost the lock key deletes the key `held` although its answers are valid.
+    /// A leader that takes its lock for lost deletes `held`, or its key in a queue, although its answers are valid.
     HeldDeletedAtOnce,
     /// A candidate that finds only the key `held` deletes it at once.
     NoHeldWait,

@@ -19,10 +19,9 @@ use crate::time::{Instant, Until};
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own, and all combinations occur")]
 pub(super) struct Directive {
     pub(super) task: LockTask,
-    /// Clients may still rely on answers that were given as leader. If a standby still holds the lock, it must keep it.
+    /// Clients may still rely on answers that were given as leader.
     pub(super) answers_are_valid: bool,
-    /// Work that was started as leader is still running. If a standby still holds the lock, it must keep it. Otherwise
-    /// it must not claim it.
+    /// Work that was started as leader is still running. A standby must not claim the lock meanwhile.
     pub(super) work_is_running: bool,
     /// The candidate that is to lead after this one.
     pub(super) successor: Option<Successor>,
@@ -315,6 +314,12 @@ impl LeadershipLink {
 
     pub(super) const fn named_successor(&self) -> Option<&Identity> {
         if let Some(Successor::Named(identity)) = &self.directive.successor { Some(identity) } else { None }
+    }
+
+    /// Whether clients or work may act on a term of this candidate, even if it has lost that term.
+    pub(super) fn is_relied_on(&self) -> bool {
+        let Directive { task, answers_are_valid, work_is_running, .. } = self.directive;
+        answers_are_valid || work_is_running || task == LockTask::Keep || self.leading_term().is_some()
     }
 
     /// Whether the process ends.

@@ -98,19 +98,6 @@ impl Lock {
         dispatch!(self, lock => lock.deadline())
     }
 
-    /// Whether this candidate holds the lock, as far as it knows. It can hold the lock without being the leader.
-    pub(super) fn is_held(&self) -> bool {
-        match self {
-            Self::Etcd(lock) => lock.has_keys_of_a_term(),
-            Self::Record(lock) => lock.is_held(),
-        }
-    }
-
-    /// Whether this candidate holds the lock without leading, and clients or work may still depend on that.
-    pub(super) fn is_in_use(&self) -> bool {
-        dispatch!(self, lock => lock.is_in_use())
-    }
-
     /// Whether leadership wants this candidate to become or stay the leader.
     pub(super) const fn may_lead(&self) -> bool {
         dispatch!(self, lock => lock.may_lead())

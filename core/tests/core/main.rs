@@ -30,6 +30,7 @@ mod publication;
 mod queue;
 mod random_walks;
 mod recovery;
+mod removals;
 mod renewal;
 mod reporting;
 mod resets;

@@ -97,7 +97,7 @@ impl Candidate {
         let is_other_leader = self.view.leader.is_some() && self.view.lead.is_none();
         let leader_expiry = self.lock.leader_expires_at().filter(|_| is_other_leader);
         let heartbeat = self.heartbeat.as_ref().and_then(|heartbeat| heartbeat.deadline());
-        let deadlines = [self.leadership.deadline(self.lock.is_held()), self.lock.deadline(), leader_expiry, heartbeat];
+        let deadlines = [self.leadership.deadline(), self.lock.deadline(), leader_expiry, heartbeat];
         deadlines.into_iter().flatten().min()
     }
 
@@ -225,8 +225,7 @@ impl Candidate {
     }
 
     fn stop(&mut self, now: ClockReading) {
-        let is_in_use = self.lock.is_in_use();
-        self.leadership.on_stop(now, Reason::Stopped, is_in_use, self.lock.out());
+        self.leadership.on_stop(now, Reason::Stopped, self.lock.out());
     }
 
     /// Passes the lock's updates to leadership, and leadership's directive to the lock, until neither has anything new.

@@ -4,7 +4,6 @@ use super::direct_requests::Direct;
 use super::endpoints::Membership;
 use super::pending_requests::SentRequest;
 use super::{EtcdLock, failure, timeout_error};
-use crate::election::contract::LockTask;
 use crate::election::etcd::{Answer, Body, Call, CallError, CallErrorKind, EtcdEvent, Header, Operation};
 use crate::election::notice::{ClaimResult, Notice};
 use crate::election::reason::Reason;
@@ -245,9 +244,8 @@ impl EtcdLock {
         self.history.lose(&self.endpoints);
         self.veto.lift();
         self.deleted.forget_store();
-        let must_keep_lock = self.link.is_follower() && (self.must_keep_lock() || self.is_resuming());
-        let answers_are_valid =
-            self.link.term().is_some() || self.link.directive.task == LockTask::Keep || must_keep_lock;
+        let must_expire =
+            self.must_keep_keys() || self.link.term().is_some() || (self.link.is_follower() && self.is_resuming());
         if self.link.term().is_some() {
             self.link.lose(Reason::StoreReset);
         }
@@ -257,7 +255,7 @@ impl EtcdLock {
         self.observed_lock.forget(Revision(0));
         self.forget_ahead();
         self.own_key.forget();
-        if answers_are_valid {
+        if must_expire {
             self.drop_lease();
         } else {
             self.revoke_lease(now);

@@ -224,7 +224,7 @@ impl EtcdLock {
         }
         if self.link.is_standing_by()
             && self.adoptable_lock().is_none()
-            && !self.must_keep_lock()
+            && !self.must_keep_keys()
             && let Some(lease) = self.held_lease().map(|lease| lease.id)
             && let Some(lock) = self.observed_lock.attached_to(lease)
         {
@@ -239,28 +239,21 @@ impl EtcdLock {
     /// leases, so that leader gives up early. It does so only by a revoke, which is repeated until the login works.
     fn idle_time_max(&self) -> Duration {
         let is_stuck = self.link.is_in_jeopardy() && self.is_denied() && self.settings.peer().is_some();
-        if is_stuck && self.may_revoke() { self.settings.timings.of_standby().lease_ttl() } else { self.lease_ttl() }
+        if is_stuck && !self.must_keep_keys() {
+            self.settings.timings.of_standby().lease_ttl()
+        } else {
+            self.lease_ttl()
+        }
     }
 
     /// Revokes the lease, or lets it expire if the lock must be kept. An inherited lease can be longer than this
     /// process's lease TTL, and so can the answers of the earlier process.
     fn abandon_lease(&mut self, now: ClockReading) {
-        if self.may_revoke() {
-            self.revoke_lease(now);
-        } else {
+        if self.must_keep_keys() {
             self.drop_lease();
+        } else {
+            self.revoke_lease(now);
         }
-    }
-
-    fn may_revoke(&self) -> bool {
-        !self.link.directive.work_is_running && !self.must_keep_lock()
-    }
-
-    /// Whether this candidate must keep a lock with which it does not lead any more: clients may still rely on its
-    /// answers, or its work is still running. If it has lost the lock key, it must keep the key `held`.
-    pub(super) fn must_keep_lock(&self) -> bool {
-        let has_keys = if Protection::HeldDeletedAtOnce.is_off() { self.is_held() } else { self.has_keys_of_a_term() };
-        has_keys && (self.link.directive.answers_are_valid || self.link.directive.work_is_running)
     }
 
     pub(super) fn campaign_deadline(&self) -> Option<Instant> {

@@ -75,7 +75,7 @@ impl EtcdLock {
     }
 
     /// Whether the lock key or the key `held` is attached to this candidate's lease, as far as is known.
-    pub(in crate::election) fn has_keys_of_a_term(&self) -> bool {
+    pub(super) fn has_keys_of_a_term(&self) -> bool {
         self.is_held() || self.held_lease().is_some_and(Lease::has_held_key)
     }
 
@@ -194,7 +194,7 @@ impl EtcdLock {
             Some((held, until)) if now.boot >= until => self.request(now, Call::DeleteHeld(held)),
             Some(_) | None => self.pending.give_up(Operation::DeleteHeld),
         }
-        let is_left_behind = self.link.is_standing_by() && !self.must_keep_lock() && self.lease_in_doubt().is_none();
+        let is_left_behind = self.link.is_standing_by() && self.lease_in_doubt().is_none();
         if let Some(lease) = self.held_lease().filter(|_| is_left_behind)
             && let Some(create_revision) = lease.claimed
             && self.observed_lock.attached_to(lease.id).is_none()

@@ -66,8 +66,7 @@ impl EtcdLock {
             LeaseState::Held(lease) => lease.id,
         };
         if let Some((lease, endpoint)) = self.give_up_move().zip(self.endpoints.preferred()) {
-            // If the request fails, that lease expires.
-            self.send_once(now, endpoint, Call::Revoke { lease });
+            self.revoke_once(now, endpoint, lease);
         }
         self.releases_claim |= self.observed_lock.attached_to(id).is_some();
         let streams = self.forget_lease();

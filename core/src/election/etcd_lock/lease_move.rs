@@ -226,8 +226,11 @@ impl EtcdLock {
     /// Revokes the lease that the keys have left. That costs etcd a write to disk, so it comes after the first renewal
     /// of the new one. By then the saved state names the new one, too. If the request fails, the lease expires.
     pub(super) fn revoke_replaced_lease(&mut self, now: ClockReading, endpoint: EndpointId) {
-        if let Some(lease) = self.held_lease_mut().and_then(|lease| lease.replaced.take()) {
-            self.send_once(now, endpoint, Call::Revoke { lease });
+        if let Some(lease) = self.held_lease().and_then(|lease| lease.replaced) {
+            self.revoke_once(now, endpoint, lease);
+        }
+        if let Some(lease) = self.held_lease_mut() {
+            lease.replaced = None;
         }
     }
 

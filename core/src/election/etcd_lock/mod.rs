@@ -32,6 +32,7 @@ mod queue;
 mod read_schedule;
 mod registration;
 mod release;
+mod removals;
 mod renewal;
 mod reset;
 mod resume;
@@ -283,11 +284,6 @@ impl EtcdLock {
         self.held_lease().is_some_and(|lease| self.observed_lock.attached_to(lease.id).is_some())
     }
 
-    /// Whether earlier answers or work may still depend on a lock that this candidate holds without leading.
-    pub(super) fn is_in_use(&self) -> bool {
-        self.must_keep_lock() || self.is_resuming()
-    }
-
     pub(super) fn candidates(&self) -> &[CandidateView] {
         self.line.candidates()
     }
@@ -333,6 +329,7 @@ impl EtcdLock {
             attempt_timeout: self.settings.timings.attempt_timeout(),
             hedge_delay: self.settings.timings.hedge_delay(),
             queued: self.queue_lease(),
+            removals: self.removals(),
             endpoints: &self.endpoints,
             out: &mut self.out,
         };

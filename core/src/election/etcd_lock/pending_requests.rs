@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use super::endpoints::EndpointPool;
+use super::removals::Removals;
 use crate::backoff::Backoff;
 use crate::election::effect::Effect;
 use crate::election::etcd::{Call, EtcdEffect, Operation, Request};
@@ -53,6 +54,7 @@ pub(super) struct RequestSender<'a> {
     pub(super) hedge_delay: Duration,
     /// See [`Request::queued`].
     pub(super) queued: Option<LeaseId>,
+    pub(super) removals: Removals,
     pub(super) endpoints: &'a EndpointPool,
     pub(super) out: &'a mut Outbox,
 }
@@ -181,8 +183,8 @@ impl PendingRequests {
     /// Sends the hedges and retries that are due.
     pub(super) fn send_due(&mut self, sender: &mut RequestSender<'_>) {
         for request in &mut self.0 {
-            let waits_for_an_endpoint = request.sent.is_empty() && request.resend_at.is_none();
-            if waits_for_an_endpoint || request.resend_at.is_some_and(|at| sender.now.boot >= at) {
+            let is_deferred = request.sent.is_empty() && request.resend_at.is_none();
+            if is_deferred || request.resend_at.is_some_and(|at| sender.now.boot >= at) {
                 request.send(sender);
             }
         }
@@ -206,9 +208,9 @@ impl PendingRequest {
             None => sender.endpoints.preferred(),
             Some(first) => sender.endpoints.other_than(first.endpoint),
         };
-        let Some(endpoint) = endpoint else {
-            // If a request is in flight, its end decides what comes next. If none is, no endpoint can be used yet, and
-            // `send_due` sends the call as soon as one can.
+        let Some(endpoint) = endpoint.filter(|_| sender.removals.allow(&self.call)) else {
+            // If a request is in flight, its end decides what comes next. If none is, `send_due` sends the call as soon
+            // as an endpoint can be used and the call is allowed.
             return;
         };
         if let Call::Grant { lease, .. } = &mut self.call
@@ -276,6 +278,7 @@ mod tests {
                 attempt_timeout: TIMEOUT,
                 hedge_delay: HEDGE,
                 queued: None,
+                removals: Removals::All,
                 endpoints: &self.endpoints,
                 out: &mut self.out,
             };

@@ -30,6 +30,7 @@ impl EtcdLock {
 
     /// Sends a request to this endpoint only. It is not repeated on another endpoint.
     pub(super) fn send_once(&mut self, now: ClockReading, endpoint: EndpointId, call: Call) -> SentRequest {
+        debug_assert!(self.removals().allow(&call), "{call:?} could let another candidate lead");
         let id = self.out.next_op();
         let timeout = self.probe_timeout();
         let queued = self.queue_lease();

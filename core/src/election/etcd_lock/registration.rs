@@ -41,7 +41,7 @@ impl EtcdLock {
         match self.own_key.state() {
             Registration::None if self.lease_in_doubt().is_some() || self.has_lease_of_a_term() => {}
             Registration::None if self.has_moved_in_queue() => {
-                if !self.must_keep_lock() {
+                if !self.must_keep_keys() {
                     self.revoke_lease(now);
                 }
             }
@@ -157,7 +157,7 @@ impl EtcdLock {
             }
             self.on_own_key_seen(key);
         }
-        let is_kept_out = self.is_queue() && self.link.is_follower() && self.is_kept_out() && !self.must_keep_lock();
+        let is_kept_out = self.is_queue() && self.link.is_follower() && self.is_kept_out();
         if self.own_key.state() == Registration::None && (!self.belongs_in_line() || is_kept_out) {
             self.remove_late_key(listed);
         }

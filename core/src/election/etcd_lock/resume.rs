@@ -72,9 +72,6 @@ impl EtcdLock {
     pub(super) fn advance_recovery(&mut self, now: ClockReading) {
         self.expire_resuming(now);
         let Recovering::Waiting(recovery) = &self.recovering else { return };
-        if !self.link.is_starting() && !self.link.is_leaving() {
-            return;
-        }
         let Some(cluster) = self.endpoints.cluster() else { return };
         let (memory, not_before) = match recovery {
             Recovery::Nothing => unreachable!("nothing is not waited for"),
@@ -183,11 +180,6 @@ impl EtcdLock {
             // Clients may still rely on the earlier process's answers, so the lease is left to expire.
             self.report(Notice::Released { confirmed: false });
             self.drop_lease();
-        } else if self.link.directive.answers_are_valid && !Protection::HeldDeletedAtOnce.is_off() {
-            // Somebody may have deleted the lock key. Then the key `held` protects these answers.
-            self.drop_lease();
-            self.recovering =
-                Recovering::Waiting(Recovery::Release { not_before: now.boot.after(memory.validity), memory });
         } else {
             self.revoke_lease(now);
         }

@@ -45,8 +45,7 @@ impl EtcdLock {
     }
 
     fn may_retire_lease(&self) -> bool {
-        let directive = &self.link.directive;
-        let may_be_needed = directive.answers_are_valid || directive.work_is_running || !self.observed_lock.is_known();
+        let may_be_needed = self.must_keep_keys() || !self.observed_lock.is_known();
         self.has_lease_of_a_term() && !may_be_needed && !self.pending.is_pending(Operation::Claim)
     }
 

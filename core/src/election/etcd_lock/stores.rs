@@ -209,8 +209,7 @@ impl EtcdLock {
     fn start_over(&mut self, now: ClockReading) {
         self.comparison.start_over_not_before = now.boot.after(self.lease_ttl());
         if let Some((lease, endpoint)) = self.held_lease().map(|lease| lease.id).zip(self.endpoints.preferred()) {
-            // The answer does not matter: if this request fails, the lease expires.
-            self.send_once(now, endpoint, Call::Revoke { lease });
+            self.revoke_once(now, endpoint, lease);
         }
         self.drop_lease();
         self.pending.give_up_all();

@@ -117,7 +117,8 @@ impl Leadership {
             },
             CandidateState::Stopped => LockTask::Release { leave: true },
         };
-        let answers_are_valid = self.answers_valid_until.is_some() || self.inherited_answers_until.is_some();
+        // A release comes after the end of the answers that were really given, which can be before their latest end.
+        let answers_are_valid = self.may_have_valid_answers() && !matches!(task, LockTask::Release { .. });
         let is_of_job = self.is_of_job();
         let seeks_successor =
             is_of_job || self.preference.is_some() || matches!(self.service, Service::KubeletSilent { .. });
@@ -136,6 +137,10 @@ impl Leadership {
             is_lock_check_pending: self.lock_check == LockCheck::Pending,
             deputy: DeputyDirective::default(),
         }
+    }
+
+    const fn may_have_valid_answers(&self) -> bool {
+        self.answers_valid_until.is_some() || self.inherited_answers_until.is_some()
     }
 
     /// What the heartbeat must know. A hook for standing down is not limited by a promise, so the pings go on until
@@ -253,16 +258,15 @@ impl Leadership {
         self.cool_down = self.cool_down.filter(|cool_down| now.boot < cool_down.until);
     }
 
-    /// When [`advance`](Self::advance) or [`expire_right`](Self::expire_right) is due next. `holds_lock`: whether this
-    /// candidate holds the lock, with or without leading.
-    pub(super) fn deadline(&self, holds_lock: bool) -> Option<Instant> {
+    /// When [`advance`](Self::advance) or [`expire_right`](Self::expire_right) is due next.
+    pub(super) fn deadline(&self) -> Option<Instant> {
         let right_or_answers = match self.state {
             CandidateState::Leading { .. } => self.right.map(|right| right.end().boot()),
             CandidateState::Starting
             | CandidateState::Standby
             | CandidateState::Jeopardy { .. }
             | CandidateState::StandingDown(_)
-            | CandidateState::Stopped => self.answers_valid_until.filter(|_| holds_lock),
+            | CandidateState::Stopped => self.answers_valid_until,
         };
         let cool_down = self.cool_down.map(|cool_down| cool_down.until);
         let deadlines = [right_or_answers, cool_down, self.inherited_answers_until, self.standing_down_deadline()];

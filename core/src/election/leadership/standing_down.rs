@@ -13,14 +13,7 @@ use crate::ids::OpId;
 use crate::time::{ClockReading, Instant};
 
 impl Leadership {
-    /// `lock_is_in_use`: whether clients or work may still depend on a lock that this candidate holds without leading.
-    pub(in crate::election) fn on_stop(
-        &mut self,
-        now: ClockReading,
-        reason: Reason,
-        lock_is_in_use: bool,
-        out: &mut Outbox,
-    ) {
+    pub(in crate::election) fn on_stop(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
         match &self.state {
             CandidateState::StandingDown(StandingDown { goal: Goal::Stop, .. }) | CandidateState::Stopped => {}
             CandidateState::Leading { .. }
@@ -28,7 +21,9 @@ impl Leadership {
             | CandidateState::StandingDown(StandingDown { step: StandDownStep::Settling { .. }, .. }) => {
                 self.settle(now, Goal::Stop, reason, out);
             }
-            CandidateState::Starting | CandidateState::Standby if lock_is_in_use || self.work.is_running() => {
+            CandidateState::Starting | CandidateState::Standby
+                if self.may_have_valid_answers() || self.work.is_running() =>
+            {
                 self.settle(now, Goal::Stop, reason, out);
             }
             CandidateState::StandingDown(StandingDown { step: step @ StandDownStep::Unpublishing { .. }, .. }) => {

@@ -83,8 +83,7 @@ impl Leadership {
 
     pub(in crate::election) fn on_work_finished(&mut self, now: ClockReading, finished: OpId, out: &mut Outbox) {
         if self.is_working(finished) {
-            // `true`: the work depended on the lock until a moment ago.
-            self.on_stop(now, Reason::WorkFinished, true, out);
+            self.on_stop(now, Reason::WorkFinished, out);
         }
     }
 

@@ -9,6 +9,7 @@ use crate::election::contract::LockTask;
 use crate::election::record::SharedRecord;
 use crate::election::succession::successor_timeout;
 use crate::ids::Revision;
+use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
 
 /// The listed standbys claim one after another, with this time between them. It is longer than a write takes, so
@@ -112,7 +113,8 @@ impl RecordLock {
                 // An earlier claim was confirmed too late, or a release failed: claim the lock again.
                 Some((WriteKind::Acquire, at_once))
             } else {
-                (!self.is_in_use()).then_some((WriteKind::Release, self.inherited_answers_until))
+                let may_release = !self.link.is_relied_on() || Protection::ReleaseInUse.is_off();
+                may_release.then_some((WriteKind::Release, self.inherited_answers_until))
             };
         }
         if self.release_by.is_some() {

@@ -16,7 +16,7 @@ const MICROSECOND: i64 = 1_000;
 
 impl RecordLock {
     /// Whether this process holds the lock, as far as is known. An old record cannot tell.
-    pub(in crate::election) fn is_held(&self) -> bool {
+    pub(super) fn is_held(&self) -> bool {
         let names_me = self.observed.holder() == Some(&self.me);
         if self.observed.is_old() {
             return (self.has_term() && self.won.is_some()) || (names_me && Protection::OwnOldRecordCounts.is_off());
@@ -29,14 +29,6 @@ impl RecordLock {
                 .is_some_and(|term| term.acquired.zip(record.spec.acquired).is_none_or(|(noted, at)| noted == at))
         });
         names_me && (has_noted_term || self.shows_own_claim() || Protection::OwnNameCounts.is_off())
-    }
-
-    /// Whether this candidate holds the lock without leading, and clients or work may still depend on that. A claim
-    /// that may still succeed counts too: after a deletion, its release would end the others' wait for the earlier term.
-    pub(in crate::election) fn is_in_use(&self) -> bool {
-        let directive = &self.link.directive;
-        let may_hold = self.is_held() || self.is_claiming() || !self.unconfirmed.is_empty();
-        may_hold && (directive.answers_are_valid || directive.work_is_running) && !Protection::ReleaseInUse.is_off()
     }
 
     /// The time to put into a write. It is different in every write of this process.
