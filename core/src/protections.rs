@@ -64,6 +64,8 @@ pub enum Protection {
     NoStoreCheck,
     /// In a queue, a candidate leads with a key that it is already deleting.
     NoPlaceCheck,
+    /// In a queue, the deletion of the watched key counts as that of the lock, although another key is in front by now.
+    AnyDeletionCounts,
     /// After a release, late answers to earlier requests still count.
     NoReleaseFloor,
     /// A candidate leads although its lock key has keys of the other layout.

@@ -154,3 +154,30 @@ fn a_candidate_that_resigned_stays_out_for_the_cool_down_unless_the_queue_is_emp
         assert_eq!(scene.etcd.candidates_total(), usize::from(has_rival) + 1);
     }
 }
+
+#[test]
+fn a_late_deletion_of_the_predecessors_key_ends_no_term() {
+    let mut scene = queued(1, AppHealthCheck::NotChecked);
+    scene.rival_registers(RIVAL, RIVAL_LEASE);
+    scene.answer_all();
+    scene.etcd.elect_leader(scene.now().boot.nanos());
+    scene.pass(K);
+    for operation in [Operation::KeepAlive, Operation::Observe, Operation::Grant] {
+        scene.answer(operation);
+    }
+    // The response to a second copy of the move shows the new front before the watch does.
+    let moving = scene.take(Operation::Move);
+    scene.apply(&moving);
+    scene.etcd.revoke(RIVAL_LEASE);
+    for request in [Some(moving), None, None] {
+        let request = request.unwrap_or_else(|| scene.take_at(0));
+        let response = scene.apply(&request);
+        scene.event(response);
+    }
+    let term = scene.lead().term;
+    scene.answer_all();
+    assert_eq!(scene.view().lead.map(|lead| lead.term), Some(term));
+    scene.etcd.delete_lock();
+    scene.catch_up();
+    assert!(!scene.leads(), "it watches its own key now");
+}

@@ -125,8 +125,8 @@ pub(super) struct ObservedLine {
     /// The oldest candidates.
     candidates: Vec<CandidateView>,
     total: u64,
-    /// The last part of the oldest key's name.
-    oldest_key: Option<Identity>,
+    /// The last part of the oldest key's name, and its `create_revision`.
+    oldest_key: Option<(Identity, Revision)>,
     ahead: Ahead,
     /// The store revision to which `ahead` belongs.
     ahead_revision: Revision,
@@ -137,7 +137,7 @@ impl ObservedLine {
         Self { candidates: Vec::new(), total: 0, oldest_key: None, ahead: Ahead::Unknown, ahead_revision: Revision(0) };
 
     pub(super) fn on_read(&mut self, oldest: &[CandidateKey], total: u64) {
-        self.oldest_key = oldest.first().map(|first| first.identity.clone());
+        self.oldest_key = oldest.first().map(|first| (first.identity.clone(), first.create_revision));
         let view = |key: &CandidateKey| CandidateView {
             leading_since: key.record.as_ref().and_then(|record| record.leading_since),
             identity: key.owner().clone(),
@@ -174,7 +174,12 @@ impl ObservedLine {
     }
 
     pub(super) fn oldest_key(&self) -> Option<Identity> {
-        self.oldest_key.clone()
+        self.oldest_key.as_ref().map(|(name, _)| name.clone())
+    }
+
+    /// Whether the last read has shown this lock as the oldest key, under this name.
+    pub(super) fn is_oldest(&self, name: &Identity, lock: &LockKey) -> bool {
+        self.oldest_key.as_ref().is_some_and(|(oldest, created)| oldest == name && *created == lock.create_revision)
     }
 
     pub(super) const fn is_longer_than(&self, front: usize) -> bool {

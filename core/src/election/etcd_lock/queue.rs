@@ -14,6 +14,7 @@ use super::endpoints::Agreement;
 use super::lease::Lease;
 use super::observed_state::Ahead;
 use super::pending_requests::SentRequest;
+use super::watches::Watched;
 use crate::election::etcd::{CandidateKey, Header, Layout, LockKey, Operation, WatchTarget, WatchedChange};
 use crate::election::reason::Reason;
 use crate::ids::{Identity, LeaseId, PodRevision, Term};
@@ -133,10 +134,19 @@ impl EtcdLock {
         self.line.oldest_key().map_or(WatchTarget::Line, WatchTarget::Candidate)
     }
 
-    /// The key in front has changed. Only a read shows which key is in front now.
+    /// Whether the watched key is still the lock. A response can show the next key in front before the watch reports the
+    /// deletion of its predecessor.
+    fn watches_the_lock(&self) -> bool {
+        let Some(WatchTarget::Candidate(watched)) = self.watches.target(Watched::Lock) else { return false };
+        self.observed_lock.lock().is_some_and(|lock| self.line.is_oldest(watched, lock))
+    }
+
+    /// The key that was in front has changed. Only a read shows which key is in front now.
     pub(super) fn on_front_changed(&mut self, now: ClockReading, change: &WatchedChange) {
-        let is_next = *self.line.ahead() == Ahead::Nobody;
-        if let WatchedChange::Deleted(at) = change {
+        let is_next = *self.line.ahead() == Ahead::Nobody || self.is_held();
+        if let WatchedChange::Deleted(at) = change
+            && (self.watches_the_lock() || Protection::AnyDeletionCounts.is_off())
+        {
             self.on_lock_observed(now, *at, None);
         }
         let wait = if is_next { Duration::ZERO } else { self.out.random.between(Duration::ZERO, OBSERVE_DELAY_MAX) };

@@ -71,6 +71,10 @@ impl Watches {
         self.0.iter().find(|watch| watch.id == id).map(|watch| (watch.purpose, watch.endpoint))
     }
 
+    pub(super) fn target(&self, purpose: Watched) -> Option<&WatchTarget> {
+        self.0.iter().find(|watch| watch.purpose == purpose).map(|watch| &watch.target)
+    }
+
     /// Forgets a watch that has ended. Returns its purpose, if it was open.
     pub(super) fn forget(&mut self, id: WatchId) -> Option<Watched> {
         let place = self.0.iter().position(|watch| watch.id == id)?;

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_core::election::etcd::{EtcdKeys, LockKey};
-use bellwether_core::election::{Effect, Event, LockKind, NamedDeputy, Settings};
+use bellwether_core::election::{Effect, Event, LockKind, NamedDeputy, Notice, Reason, Settings};
 use bellwether_core::ids::OpId;
 use bellwether_core::timings::Timings;
 
@@ -240,6 +240,12 @@ impl Store for Etcd {
             Effect::Etcd(effect) => world.carry_out_in_etcd(node, effect),
             Effect::Publish(publication) => world.publishes(node, publication),
             other => unreachable!("the lock is in etcd, and {other:?} is for another"),
+        }
+    }
+
+    fn is_told(world: &mut EtcdWorld, node: usize, notice: &Notice) {
+        if let Notice::Transition { reason: Reason::LockDeleted, term: Some(term), .. } = notice {
+            world.record_result(world.store.judge.only_a_deleted_lock_counts_as_deleted(node, *term));
         }
     }
 

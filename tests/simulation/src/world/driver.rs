@@ -313,6 +313,7 @@ impl<S: Store> World<S> {
     }
 
     fn record_notice(&mut self, node: usize, notice: &Notice) {
+        S::is_told(self, node, notice);
         self.check_succession_notice(node, notice);
         self.note_notice_for_deputies(node, notice);
         if let Notice::StoreReset { seen, now } = notice {

@@ -1,6 +1,6 @@
 //! What a store adds to a world of machines.
 
-use bellwether_core::election::{Effect, Event, NamedDeputy, Settings, SharedRecord};
+use bellwether_core::election::{Effect, Event, NamedDeputy, Notice, Settings, SharedRecord};
 use bellwether_core::timings::Timings;
 
 use super::{StoreFault, World};
@@ -84,6 +84,9 @@ pub(crate) trait Store: Sized {
 
     /// Carries out an effect that leaves the machine.
     fn carry_out(world: &mut World<Self>, node: usize, effect: Effect);
+
+    /// The candidate writes this to its log.
+    fn is_told(_world: &mut World<Self>, _node: usize, _notice: &Notice) {}
 
     fn effects_are_done(_world: &mut World<Self>, _node: usize) {}
 

@@ -170,6 +170,16 @@ impl EtcdJudge {
         Ok(())
     }
 
+    /// A leader that takes a late event or response for the end of its own lock stops its work without a reason.
+    pub(crate) fn only_a_deleted_lock_counts_as_deleted(&self, node: usize, term: Term) -> InvariantResult {
+        let exists = self.facts.lock.as_ref().is_some_and(|lock| lock.create_revision == term.token);
+        // A restore can bring a deleted key back, or give its revision to another key.
+        if !exists || self.excuses.allow(self.facts.wiped_at.map(|_| Excuse::RepeatedTerm)) {
+            return Ok(());
+        }
+        broken("only_a_deleted_lock_counts_as_deleted", format!("{node} gives up {term}, and its key exists"))
+    }
+
     /// The token whose end this candidate's watch has reported.
     pub(crate) fn reported_end(&self, node: usize) -> Option<Revision> {
         self.facts.reported_end[node]
