@@ -182,6 +182,8 @@ pub enum Protection {
     NoSuccessorWait,
     /// In etcd, a leader hands over to a candidate that has not accepted.
     NoAcceptance,
+    /// A successor accepts although it must still wait after the deletion of a record.
+    EarlyAcceptance,
     /// In etcd, the address that was read last counts for every later leader.
     AddressOfEarlierLeader,
 

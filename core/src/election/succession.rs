@@ -79,7 +79,7 @@ impl HandoverRefusal {
             Self::NotNext(next) => format!("in a queue only the next in line can take over, and that is {next}"),
             Self::NotAccepted => format!(
                 "{to} has not accepted within {SUCCESSOR_CHECK_TIMEOUT:?}; it or this sidecar is cut off from the store, it has \
-                 died, it waits because its key was deleted, {CAUSES}"
+                 died, it waits after a deletion in the store or for the end of its earlier work, {CAUSES}"
             ),
             Self::NoAnswer => {
                 format!("etcd has not shown the candidates within {SUCCESSOR_CHECK_TIMEOUT:?}; try again")

@@ -11,6 +11,7 @@ use bellwether_core::ids::{Identity, LeaseId, Priority};
 use bellwether_core::model::OperatorAction;
 
 use crate::scene::{COOLDOWN, CandidateTest, ME, RIVAL, RIVAL_LEASE, T, bare, candidate_lease};
+use crate::work;
 
 const WAIT: Duration = Duration::from_secs(4);
 /// A leader reads an acceptance within this time.
@@ -147,6 +148,21 @@ fn a_candidate_that_may_not_claim_after_a_deletion_of_its_key_does_not_accept() 
     assert!(is_invited(&scene, ME));
     assert!(matches!(scene.view().not_leading, Some(NotLeading::KeyDeleted { .. })));
     scene.live(Duration::from_mins(1));
+    assert!(!is_invited(&scene, ME));
+}
+
+#[test]
+fn a_former_leader_accepts_only_when_its_work_has_ended() {
+    let mut scene = work::leader();
+    let id = work::started(&mut scene);
+    scene.etcd.revoke(scene.my_lease());
+    scene.rival_claims(RIVAL, RIVAL_LEASE);
+    scene.live(T);
+    set_invited(&mut scene, ME, true);
+    scene.live(POLL);
+    assert!(is_invited(&scene, ME));
+    scene.event(Event::WorkStopped { id });
+    scene.answer_all();
     assert!(!is_invited(&scene, ME));
 }
 

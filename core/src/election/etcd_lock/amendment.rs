@@ -25,14 +25,13 @@ impl EtcdLock {
         let leads = self.link.leading_term().is_some();
         let key = self.own_key.stored().filter(|_| leads || (self.link.is_standing_by() && !self.is_held()))?;
         let Directive { readiness, has_worker, .. } = self.link.directive;
-        let stays_invited = key.is_invited() && self.waits_for_own_key();
-        let accepts = key.is_invited() && !stays_invited;
+        let accepts = key.is_invited() && (leads || (self.wants_to_claim() && !self.waits_for_own_key()));
         let has_changed = key.readiness() != readiness || key.has_worker() != has_worker;
         let outdated = key.record.as_ref().filter(|_| has_changed || accepts)?;
         // A key with another nonce belongs to a process that has taken over this lease.
         let lease = self.held_lease().filter(|_| outdated.nonce == Some(self.settings.nonce))?.id;
         let leading_since = outdated.leading_since.filter(|_| leads);
-        let invited = Some(stays_invited);
+        let invited = Some(key.is_invited() && !accepts);
         let record = CandidateRecord { leading_since, readiness, has_worker, invited, ..outdated.clone() };
         Some(Call::Amend { lease, replaces: key.mod_revision, record })
     }

@@ -67,15 +67,20 @@ impl EtcdLock {
         }
     }
 
-    /// When to claim the lock; `None` when this candidate may not.
-    fn claim_at(&self) -> Option<Instant> {
-        let may = !self.is_queue()
-            && self.link.is_standing_by()
+    /// Whether this candidate claims a free lock, as soon as its lease and its key are in place.
+    pub(super) fn wants_to_claim(&self) -> bool {
+        self.link.is_standing_by()
             && !self.is_barred()
             && !self.is_kept_out()
             && self.comparison.agreement() == Agreement::Agreed
             && self.may_lead()
             && !self.link.directive.work_is_running
+    }
+
+    /// When to claim the lock; `None` when this candidate may not.
+    fn claim_at(&self) -> Option<Instant> {
+        let may = !self.is_queue()
+            && self.wants_to_claim()
             && self.place().is_some()
             && self.lease_in_doubt().is_none()
             && !self.has_lease_of_a_term()

@@ -125,7 +125,7 @@ impl RecordLock {
         }
         let write_kind = if self.observed.record().is_some() { WriteKind::Acquire } else { WriteKind::Create };
         let claim = self.claim_at().map(|at| (write_kind, at));
-        let enter = self.is_invited().then_some(at_once).or(self.enter_at).map(|at| (WriteKind::UpdateStandbys, at));
+        let enter = self.accept_at().into_iter().chain(self.enter_at).min().map(|at| (WriteKind::UpdateStandbys, at));
         claim.into_iter().chain(enter).min_by_key(|(_, at)| *at)
     }
 

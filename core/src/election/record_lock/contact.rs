@@ -134,7 +134,8 @@ impl RecordLock {
         match self.other_leader(now) {
             _ if self.is_held() => NotLeading::Unconfirmed,
             Some(leader) if leader.identity == self.settings.identity => NotLeading::IdentityTaken,
-            Some(leader) => NotLeading::LockHeld(leader.identity),
+            // A leader that wants to hand over to this candidate refers to this reason.
+            Some(leader) => self.wait_after_deletion(now).unwrap_or(NotLeading::LockHeld(leader.identity)),
             None => self.why_waiting(now).unwrap_or(NotLeading::LockFree),
         }
     }
@@ -148,6 +149,10 @@ impl RecordLock {
             // Somebody else has written the name of this process.
             return Some(NotLeading::IdentityTaken);
         }
+        self.wait_after_deletion(now)
+    }
+
+    fn wait_after_deletion(&self, now: ClockReading) -> Option<NotLeading> {
         let (holder, wait) = self.observed.wait_after_deletion(now.boot)?;
         Some(if self.kind.is_lease() {
             NotLeading::LeaseDeleted { holder, wait }

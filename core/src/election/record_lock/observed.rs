@@ -177,6 +177,10 @@ impl ObservedRecord {
         Some((hold.holder.as_ref().map(Holder::identity), hold.until.since(hold.noticed)))
     }
 
+    pub(super) fn end_of_wait_after_deletion(&self) -> Option<Instant> {
+        self.deleted_holds.first().map(|hold| hold.until)
+    }
+
     /// How long an old record counts as held, from the first answer of its new server or from its restore.
     pub(super) fn wait_for_old_record(&self) -> Duration {
         let named = self.record.iter().flat_map(|it| [it.duration(), it.note.lease_change.map(|it| it.longest)]);
@@ -231,8 +235,7 @@ impl ObservedRecord {
             }
             Some(_) | None => self.since.after(self.duration()),
         };
-        Some(self.end_of_dead_holder().map_or(expires, |end| end.min(expires)))
-            .max(self.deleted_holds.first().map(|hold| hold.until))
+        Some(self.end_of_dead_holder().map_or(expires, |end| end.min(expires))).max(self.end_of_wait_after_deletion())
     }
 }
 

@@ -154,7 +154,9 @@ impl RecordLock {
                 note.standbys.truncate(STANDBYS_MAX - 1);
                 note.standbys.push(self.own_entry());
             }
-        } else if let Some(successor) = note.successor.as_mut().filter(|_| self.is_invited()) {
+        } else if let Some(successor) =
+            note.successor.as_mut().filter(|_| self.accept_at().is_some_and(|at| now.boot >= at))
+        {
             successor.has_accepted = true;
         } else if let Some(standbys) = self.wanted_standbys() {
             note.standbys = standbys;

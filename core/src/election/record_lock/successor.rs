@@ -9,6 +9,8 @@ use crate::election::contract::{LockUpdate, Search};
 use crate::election::record::{NotedStandby, NotedSuccessor, RecordNote};
 use crate::election::succession::{Standby, Successor};
 use crate::ids::Identity;
+use crate::protections::Protection;
+use crate::time::Instant;
 
 impl RecordLock {
     fn noted_successor(&self) -> Option<&NotedSuccessor> {
@@ -65,10 +67,12 @@ impl RecordLock {
             && (lacks_fields || self.noted_successor() != self.successor_to_write().as_ref())
     }
 
-    /// Whether the leader waits for this candidate to accept.
-    pub(super) fn is_invited(&self) -> bool {
+    /// When this candidate accepts, if the leader waits for that. It must then be able to claim a released lock at once.
+    pub(super) fn accept_at(&self) -> Option<Instant> {
         let is_asked = |noted: &NotedSuccessor| noted.identity == self.settings.identity && !noted.has_accepted;
-        self.noted_successor().is_some_and(is_asked) && self.is_led() && self.wants_to_claim()
+        let is_invited = self.noted_successor().is_some_and(is_asked) && self.is_led() && self.wants_to_claim();
+        let wait = self.observed.end_of_wait_after_deletion().filter(|_| !Protection::EarlyAcceptance.is_off());
+        is_invited.then(|| wait.unwrap_or(self.observed.since()))
     }
 
     /// The candidate for which the lock was released.

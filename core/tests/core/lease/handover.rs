@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Event, HandoverRefusal, Holder, NotedStandby, NotedSuccessor, NotedTerm, Reason,
-    SUCCESSOR_CHECK_TIMEOUT, Settings,
+    AppHealth, AppHealthCheck, Event, HandoverRefusal, Holder, NotLeading, NotedStandby, NotedSuccessor, NotedTerm,
+    Reason, SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
 use bellwether_core::ids::{Address, Epoch, Identity, Nonce, PodRevision, Priority, Protocol, Revision};
 use bellwether_core::timings::{Timings, TimingsRequest};
@@ -131,6 +131,23 @@ fn a_standby_accepts_only_while_it_can_lead_and_then_claims_before_the_listed_on
     stage.api.edit(|object| object.spec.holder = None);
     stage.live(SECOND / 5);
     assert_eq!((stage.leads(), names(&stage), &stage.api.object().note.successor), (true, vec!["a", "b", "c"], &None));
+}
+
+#[test]
+fn a_standby_that_waits_after_a_deletion_accepts_only_when_that_wait_is_over() {
+    let mut stage = standby(settings(), &[]);
+    stage.api.delete();
+    stage.catch_up();
+    stage.api.rival_writes("newcomer", T * 2, 2);
+    note_successor(&mut stage, ME, false);
+    stage.live(T - SECOND);
+    assert_eq!(stage.api.object().note.successor, Some(successor(ME, false)));
+    assert!(matches!(stage.view().not_leading, Some(NotLeading::LeaseDeleted { .. })));
+    stage.live(SECOND);
+    assert_eq!(stage.api.object().note.successor, Some(successor(ME, true)));
+    stage.api.edit(|object| object.spec.holder = None);
+    stage.catch_up();
+    assert!(stage.leads());
 }
 
 #[test]

@@ -300,6 +300,12 @@ impl Node {
         self.process.as_ref().is_some_and(|it| it.published.not_leading == Some(NotLeading::IdentityTaken))
     }
 
+    pub(crate) fn waits_after_deletion(&self) -> bool {
+        use NotLeading::{KeyDeleted, LeaseDeleted, RecordDeleted};
+        let reason = self.process.as_ref().and_then(|it| it.published.not_leading.as_ref());
+        matches!(reason, Some(KeyDeleted { .. } | LeaseDeleted { .. } | RecordDeleted { .. }))
+    }
+
     /// Whether a command exists, or a part of it, of this life or an earlier one.
     pub(crate) fn has_live_work(&self) -> bool {
         self.guardians.iter().any(Guardian::is_alive)

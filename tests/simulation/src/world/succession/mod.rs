@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{Call, EtcdEffect};
 use bellwether_core::election::{
-    Effect, Event, HandoverRefusal, LockCheck, LockKind, NotLeading, NotedStandby, Notice, PublicState, Readiness,
-    Reason, RecordCall, RecordEffect, SUCCESSOR_CHECK_TIMEOUT, Settings,
+    Effect, Event, HandoverRefusal, LockCheck, LockKind, NotedStandby, Notice, PublicState, Readiness, Reason,
+    RecordCall, RecordEffect, SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
 use bellwether_core::ids::{Address, Identity, PodRevision, Priority, Protocol};
 use bellwether_core::time::Instant;
@@ -73,8 +73,6 @@ struct Member {
     writes: u64,
     /// Whether a move to a new lease is among these writes.
     has_moved: bool,
-    /// When a deleted record last kept it from claiming. With a long lease, that wait can outlast the faults.
-    waited_after_deletion_at: u64,
     /// `None` while its process knows of a worker.
     without_worker_since: Option<Instant>,
     handovers_for_work: u32,
@@ -301,9 +299,6 @@ impl<S: Store> World<S> {
                 members[node].leads_since = Some(now);
                 self.record_result(rules::a_deleted_pod_begins_no_term(node, *from, self.nodes[node].running()));
             }
-            Notice::ClaimHindered(NotLeading::RecordDeleted { .. }) => {
-                members[node].waited_after_deletion_at = self.now;
-            }
             Notice::Transition { from: PublicState::Leading, reason: Reason::Outranked, .. } => {
                 let me = &members[node];
                 let to = self.nodes.iter().position(|it| Some(&it.identity) == me.successor.as_ref());
@@ -447,20 +442,24 @@ impl<S: Store> World<S> {
             .filter(|_| name.as_ref() != Some(&self.nodes[leader].identity));
         let term = self.nodes[leader].answers(self.now);
         self.note(format!("{leader} is asked to hand over to {to}"));
-        let asked_at = self.now;
+        // With a long lease, that wait can outlast the faults.
+        let must_wait = successor.is_some_and(|it| self.nodes[it].waits_after_deletion());
         self.ask_to_hand_over(leader, to, cooldown);
         self.run_for(SUCCESSOR_CHECK_TIMEOUT * 2, |world| world.nodes[leader].answers(world.now) != term);
         let answer = self.nodes[leader].process.as_ref().and_then(|it| it.published.handover.clone());
-        let is_not_next = answer.is_some_and(|answer| matches!(answer.result, Err(HandoverRefusal::NotNext(_))));
-        self.run_for(HANDOVER_TIME_MAX, |world| world.leader().is_some());
-        let must_wait = successor.is_some_and(|it| self.succession().members[it].waited_after_deletion_at >= asked_at);
-        let next = self.leader().map(|next| &self.nodes[next].identity);
-        self.tally.excuse_if(is_not_next, Excuse::QueueOrder);
-        if successor.is_some() && !is_not_next {
+        let excuse = match answer.map(|answer| answer.result) {
+            Some(Err(HandoverRefusal::NotNext(_))) => Some(Excuse::QueueOrder),
+            Some(Err(HandoverRefusal::NotAccepted)) if must_wait => Some(Excuse::WaitingSuccessor),
+            _ => None,
+        };
+        if let Some(excuse) = excuse {
+            self.tally.excuse(excuse);
+        } else if successor.is_some() {
             self.tally.count_check(Check::NamedSuccessor);
         }
-        self.record_result(match successor.filter(|_| !is_not_next) {
-            Some(_) if must_wait && next.is_some() => Ok(()),
+        self.run_for(HANDOVER_TIME_MAX, |world| world.leader().is_some());
+        let next = self.leader().map(|next| &self.nodes[next].identity);
+        self.record_result(match successor.filter(|_| excuse.is_none()) {
             Some(successor) => rules::the_successor_leads_next(&self.nodes[successor].identity, next),
             None => rules::a_wrong_name_ends_no_term(leader, term, self.nodes[leader].answers(self.now)),
         });
