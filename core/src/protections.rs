@@ -173,6 +173,8 @@ pub enum Protection {
     RewriteWithoutPromise,
     /// A leader without a deputy keeps the one that the record names.
     CopiedDeputy,
+    /// A leader removes a standby without a heartbeat connection from the list, and does not ask whether it is alive.
+    SilentStandbyIsDead,
 
     /// With `--prefer-after`, a leader also hands over to a standby of its own priority.
     HandoverToEqual,

@@ -13,7 +13,6 @@ use crate::election::notice::{ClaimResult, Notice};
 use crate::election::reason::Reason;
 use crate::election::succession::successor_timeout;
 use crate::ids::{LeaseId, Term};
-use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
 
 /// A candidate that is not the heir lets the heir go first for a random time between these two. This is longer than a

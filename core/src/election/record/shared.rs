@@ -198,7 +198,7 @@ pub struct NotedStandby {
     pub readiness: Readiness,
     /// It has a worker, and can take over from a leader that has none.
     pub has_worker: bool,
-    /// Its process. `None` if an older version wrote the record last.
+    /// Its process. `None` if an older version wrote the record last, or while the leader asks whether it is alive.
     pub nonce: Option<Nonce>,
 }
 

@@ -102,7 +102,7 @@ impl RecordLock {
             write.note.term = Some(self.noted_term(now, won.token, &write.spec));
         }
         self.state_deputy(record, &mut write.note);
-        self.remove_dead_standbys(now, &mut write.note);
+        self.dead_standbys.apply_to(now.boot, &mut write.note);
         self.write(now, WriteKind::Renew, write);
     }
 

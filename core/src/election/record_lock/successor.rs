@@ -24,13 +24,13 @@ impl RecordLock {
         }
         if self.link.directive.search != Search::None {
             let standby = |entry: &NotedStandby| {
-                let NotedStandby { priority, readiness, has_worker, nonce, .. } = *entry;
+                let NotedStandby { priority, readiness, has_worker, .. } = *entry;
                 Some(Standby {
                     identity: entry.identity.clone(),
                     priority,
                     readiness,
                     has_worker,
-                    registration: nonce?.0,
+                    registration: self.dead_standbys.nonce_of(entry)?.0,
                 })
             };
             self.link.notify(LockUpdate::Standbys(self.standbys().iter().filter_map(standby).collect()));
@@ -38,7 +38,7 @@ impl RecordLock {
         let Some(to) = self.link.proposed_successor() else { return };
         let has_accepted = self.noted_successor().is_some_and(|noted| noted.identity == *to && noted.has_accepted);
         // An older version cannot accept, so its place in the list must do.
-        let is_older = self.standbys().iter().any(|standby| standby.identity == *to && standby.nonce.is_none());
+        let is_older = self.standbys().iter().any(|it| it.identity == *to && self.dead_standbys.nonce_of(it).is_none());
         if has_accepted || is_older {
             self.link.notify(LockUpdate::SuccessorChecked(Ok(())));
         }

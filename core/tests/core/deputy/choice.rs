@@ -126,20 +126,31 @@ fn a_dead_standby_leaves_the_list() {
         stage.kill(C);
         stage.live(SESSION - MOMENT);
         assert_eq!(listed(&stage), ["b", "c"]);
-        stage.live(K + MOMENT);
+        stage.live(K * 2 + MOMENT);
         assert_eq!(listed(&stage), ["b"]);
     }
 }
 
 #[test]
-fn a_live_standby_that_cannot_call_is_removed_from_the_list_only_once() {
+fn a_live_standby_that_cannot_call_keeps_its_place_with_one_write() {
     for store in [LEASE, ROW] {
         let mut stage = Stage::with_standbys(store, 1);
         stage.replicas[A].is_blocked = true;
         stage.join();
-        stage.live_until(SESSION + K, |stage| listed(stage) == ["b"]).expect("it counts as dead");
-        stage.live_until(SESSION * 2 + P, |stage| listed(stage) == ["b", "c"]).expect("it enters again");
-        assert_eq!(stage.live_until(T, |stage| listed(stage) != ["b", "c"]), None);
+        stage.forget();
+        assert_eq!(stage.live_until(T * 2, |stage| listed(stage) != ["b", "c"]), None);
+        assert_eq!(stage.replicas[C].writes(), 1);
+    }
+}
+
+#[test]
+fn a_dead_standby_whose_nonce_was_removed_is_not_taken_for_an_older_version() {
+    for store in [LEASE, ROW] {
+        let mut stage = Stage::with_standbys(store, 2);
+        stage.kill(C);
+        stage.live_until(T, |stage| stage.store.record().unwrap().note.standbys[1].nonce.is_none()).unwrap();
+        stage.event(A, Event::HandOver { request: 1, to: Identity::new("c"), cooldown: T });
+        assert_eq!(stage.live_until(P, |stage| stage.leader() != Some(A)), None);
     }
 }
 

@@ -140,7 +140,7 @@ fn a_standby_that_waits_after_a_deletion_accepts_only_when_that_wait_is_over() {
     stage.catch_up();
     stage.api.rival_writes("newcomer", T * 2, 2);
     note_successor(&mut stage, ME, false);
-    stage.live(T - SECOND);
+    stage.live(T - SECOND * 2);
     assert_eq!(stage.api.object().note.successor, Some(successor(ME, false)));
     assert!(matches!(stage.view().not_leading, Some(NotLeading::LeaseDeleted { .. })));
     stage.live(SECOND);

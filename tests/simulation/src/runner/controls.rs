@@ -120,6 +120,7 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Lease, Core(Protection::ReleaseUnnamed), Deputies, 0..400),
     trial(Lease, Core(Protection::PromiseAfterRelease), Deputies, 0..400),
     trial(Lease, Core(Protection::SameIdAgain), Deputies, 0..400),
+    trial(Lease, Core(Protection::SilentStandbyIsDead), Deputies, 0..2000),
     trial(Lease, Core(Protection::ResumeKeepsDeputy), Deputies, 0..400),
     trial(Postgres, Core(Protection::NoOldRecords), Handovers, 0..400),
     trial(Postgres, Core(Protection::OwnOldRecordCounts), Handovers, 0..400),
@@ -279,7 +280,7 @@ impl FailedRun {
             (_, Some(Core(Protection::NoSuccessorWait | Protection::EarlyAcceptance))) => &["the_successor_leads_next"],
             (_, Some(Core(Protection::NoAcceptance))) => &["a_wrong_name_ends_no_term"],
             (_, Some(Core(Protection::AddressOfEarlierLeader))) => &["an_address_is_that_of_the_leader"],
-            (_, Some(Core(Protection::NoReadyOrder))) => &["a_ready_pod_leads_next"],
+            (_, Some(Core(Protection::NoReadyOrder | Protection::SilentStandbyIsDead))) => &["a_ready_pod_leads_next"],
             (_, Some(Core(Protection::NoJobCheck))) => &["a_job_leads_only_while_no_other_pod_can"],
             (_, Some(Core(Protection::NoKubeletCheck | Protection::HandoverToUnready))) => {
                 &["a_silent_kubelet_costs_a_term_only_for_a_ready_pod"]

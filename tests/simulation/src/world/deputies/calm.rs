@@ -31,6 +31,8 @@ const RETURN_SLACK: Duration = Duration::from_secs(4);
 const RIGHT_FOR_LOST_DEPUTY: Duration = Duration::from_millis(1_400);
 /// A leader keeps a silent connection for 12 s, and a renewal may just have been sent.
 const SILENCE_NOTICED_WITHIN: Duration = Duration::from_secs(14);
+/// A leader then waits this long before a renewal asks the standby for a sign of life, and a later one removes it.
+const ASKED_AFTER: Duration = Duration::from_secs(5);
 /// A candidate that is alone claims within this time, also if three standbys that have stopped are still listed.
 const LEADS_AGAIN_WITHIN: Duration = Duration::from_secs(10);
 /// A process that ends for this long does not start again in the run.
@@ -141,8 +143,7 @@ impl<S: Store> World<S> {
         let Some(leader) = self.leader().filter(|_| !self.excuses_twins()) else { return };
         self.tally.count_check(Check::RequestsAtRest);
         let span = if self.are_ports_blocked() { BLOCKED_REST } else { REST };
-        // A late result of a fault, such as the move of a lease, can fall into the first span. A lasting cost is in both.
-        let verdict = self.count_requests(leader, span).or_else(|_| self.count_requests(leader, span));
+        let verdict = self.count_requests(leader, span);
         self.record_result(verdict);
     }
 
@@ -229,7 +230,8 @@ impl<S: Store> World<S> {
         self.tally.count_check(Check::DeadDeputy);
         if stays_dead {
             let it = self.nodes[leader].timings;
-            let most = (it.of_sessions().lease_ttl() + it.keepalive_interval()) * 15 / 14 + SILENCE_NOTICED_WITHIN;
+            let most = (ASKED_AFTER + it.keepalive_interval() * 3 + it.attempt_timeout() * 2) * 15 / 14
+                + SILENCE_NOTICED_WITHIN;
             let is_listed = |world: &Self| {
                 let list = world.store.shared_record().map_or(&[][..], |record| &record.note.standbys);
                 list.iter().any(|standby| standby.identity == world.nodes[deputy].identity)

@@ -97,11 +97,6 @@ impl<S: Store> World<S> {
         let conditions: Vec<PodCondition> = (0..self.nodes.len()).map(|node| self.draw_condition(node)).collect();
         let standbys: Vec<usize> =
             (0..self.nodes.len()).filter(|it| *it != leader && self.nodes[*it].can_lead()).collect();
-        // A limit: a leader with a deputy takes a standby that does not call it for dead, and removes it from the list once.
-        let has_heartbeat = |node: &usize| self.nodes[*node].timings.promise().is_some();
-        if has_heartbeat(&leader) && (self.are_ports_blocked() || !standbys.iter().all(has_heartbeat)) {
-            return;
-        }
         self.run_for(SETTLING_TIME, |_| false);
         let is_silent = self.succession().random.coin();
         self.note(format!("the pods are {conditions:?}; the kubelet of {leader} is silent: {is_silent}"));
