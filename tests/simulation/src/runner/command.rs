@@ -46,7 +46,7 @@ struct SimulateArguments {
     /// Numbers of the faults to leave out of the seed's plan: 3,7-9. Shrinking prints such lists.
     #[arg(long, value_name = "NUMBERS", requires = "seed", requires = "profile")]
     leave_out: Option<String>,
-    /// Candidates have nothing besides their election. Old kept seeds are of this kind.
+    /// Candidates have nothing besides their election.
     #[arg(long)]
     bare: bool,
     /// Remove a protection, and check that the simulation detects it. A wrong name prints the list.

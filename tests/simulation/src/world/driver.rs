@@ -286,6 +286,14 @@ impl<S: Store> World<S> {
         if self.traces_turns {
             self.note(format!("{node} → {effect:?}"));
         }
+        if let Effect::Record(RecordEffect::Request(request)) = &effect
+            && let RecordCall::Write(write) = &request.call
+            && let Some(before) = self.store.shared_record().filter(|record| record.version == write.version)
+        {
+            self.record_result(
+                self.check_acceptance(node, before, write).and(self.check_removed_standbys(before, write)),
+            );
+        }
         if let Some(succession) = &mut self.succession {
             succession.on_effect(node, self.now, &self.nodes[node].identity, &mut effect);
         }

@@ -1,32 +1,41 @@
-//! The seeds that have once found a bug.
+//! The kept seeds. A change of the core or of a plan can give a seed another run, so each seed must prove that it still
+//! reaches its situation.
 
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::ValueEnum as _;
-use simulation::runner::parse_left_out;
+use simulation::runner::{Batch, TRIALS, parse_left_out};
 use simulation::{FaultProfile, Lock, Scenario, Simulated, run};
 
-/// `profile seed [faults left out] [bare] [lock] [world]`
-fn parse(plan: &str) -> Option<Scenario> {
-    let mut words = plan.split_whitespace();
-    let (profile, seed) = (FaultProfile::from_str(words.next()?, false).ok()?, words.next()?.parse().ok()?);
-    let mut scenario = Scenario::of_seed(Lock::Etcd, seed, profile);
-    for word in words {
-        match (Lock::from_str(word, false), Simulated::from_str(word, false)) {
-            (Ok(lock), _) => scenario.lock = lock,
-            (_, Ok(what)) => scenario.what = what,
-            _ if word == "bare" => scenario.bare = true,
-            _ => scenario.left_out = parse_left_out(word).ok()?,
+/// The top of `kept.txt` has the form of a line.
+fn check(line: &str) -> Result<()> {
+    let words: Vec<&str> = line.split_whitespace().take_while(|word| *word != "#").collect();
+    let [what, lock, profile, seed, left_out @ .., proof] = &words[..] else { bail!("the line is too short") };
+    let invalid = |why: String| anyhow!(why);
+    let (lock, profile) = (Lock::from_str(lock, false), FaultProfile::from_str(profile, false));
+    let scenario = Scenario {
+        what: Simulated::from_str(what, false).map_err(invalid)?,
+        left_out: parse_left_out(&left_out.join(",")).map_err(invalid)?,
+        ..Scenario::of_seed(lock.map_err(invalid)?, seed.parse()?, profile.map_err(invalid)?)
+    };
+    let outcome = run(&scenario);
+    outcome.verdict.map_err(|violation| anyhow!("{violation}\nTo repeat: {}", scenario.command()))?;
+    let is_reached = match proof.split_once('=') {
+        Some(("excuse", name)) => outcome.tally.excuses.keys().any(|excuse| excuse.name() == name),
+        Some(("control", name)) => {
+            let trial = TRIALS.iter().find(|trial| trial.control.name() == name).context("there is no such control")?;
+            let seeds = scenario.seed..scenario.seed + 1;
+            let batch = Batch::of(Scenario { control: Some(trial.control), ..scenario }, seeds);
+            batch.play(&run).failure.is_some_and(|failure| failure.is_proof())
         }
-    }
-    Some(scenario)
+        _ => bail!("the line must end with control=NAME or excuse=NAME"),
+    };
+    ensure!(is_reached, "the seed no longer reaches its situation: replace it with a seed that does, or remove it");
+    Ok(())
 }
 
 #[test]
-fn no_kept_seed_breaks_anything_again() {
-    for line in include_str!("../../seeds/kept.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let scenario = line.split_once('#').and_then(|(plan, _)| parse(plan));
-        let outcome = run(&scenario.unwrap_or_else(|| panic!("not of the form at the top of kept.txt: {line}")));
-        if let Err(violation) = outcome.verdict {
-            panic!("{line}\nfails again: {violation}\n{}", outcome.trace.join("\n"));
-        }
-    }
+fn each_kept_seed_holds_and_still_reaches_its_situation() {
+    let lines = include_str!("../../seeds/kept.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let failures: Vec<String> = lines.filter_map(|line| Some(format!("{line}\n{}", check(line).err()?))).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }

@@ -3,6 +3,7 @@
 mod command;
 #[cfg(feature = "sabotage")]
 mod controls;
+#[cfg(feature = "sabotage")]
 mod kept;
 mod profiles;
 mod runner;

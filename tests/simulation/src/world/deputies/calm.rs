@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{NotLeading, PING_INTERVAL, PublicState};
+use bellwether_core::election::{NotLeading, PING_INTERVAL, PublicState, RecordNote, RecordWrite, SharedRecord};
 use bellwether_core::timings::{PromiseTimings, Timings, TimingsRequest};
 
 use super::episodes::{OUTAGES, Step, StoreFault};
@@ -75,6 +75,7 @@ impl<S: Store> World<S> {
         self.tally.excuse_if(self.are_ports_blocked(), Excuse::BlockedPort);
         self.wait_for_deputy();
         self.count_requests_at_rest();
+        self.deputies().is_calm = true;
         // The profile `successors` needs all its candidates for its own checks.
         if !self.has_succession()
             && !self.tally.excuse_if(self.store.has_other_programs(), Excuse::ClientGoClaims)
@@ -139,7 +140,27 @@ impl<S: Store> World<S> {
         Some((leader, timings, named(self)?)).filter(|_| self.broken.is_none())
     }
 
+    pub(in crate::world) fn check_removed_standbys(
+        &self,
+        before: &SharedRecord,
+        write: &RecordWrite,
+    ) -> InvariantResult {
+        let is_renewal = write.spec.acquired == before.spec.acquired && write.spec.renewed != before.spec.renewed;
+        // A successor that has not accepted leaves the list too.
+        if !is_renewal || before.note.successor.is_some() || self.deputies.as_ref().is_none_or(|it| !it.is_calm) {
+            return Ok(());
+        }
+        let lists = |note: &RecordNote, it: &Node| note.standbys.iter().any(|entry| entry.identity == it.identity);
+        let is_removed = |it: &Node| it.can_lead() && lists(&before.note, it) && !lists(&write.note, it);
+        rules::a_live_standby_keeps_its_place(self.nodes.iter().position(is_removed))
+    }
+
     fn count_requests_at_rest(&mut self) {
+        if self.has_succession() {
+            // At the end of its cool-down a standby registers again, with its priority.
+            let cooled_down = self.deputies().members.iter().map(|member| member.cools_until).max();
+            self.run_until(cooled_down.unwrap_or_default());
+        }
         let Some(leader) = self.leader().filter(|_| !self.excuses_twins()) else { return };
         self.tally.count_check(Check::RequestsAtRest);
         let span = if self.are_ports_blocked() { BLOCKED_REST } else { REST };

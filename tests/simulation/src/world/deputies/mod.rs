@@ -54,6 +54,8 @@ pub(super) struct Deputies {
     awaited: Option<AwaitedCue>,
     /// Until then a leader passes over a standby that has missed a ping.
     slow_until: u64,
+    /// The faults are over, and so are their late results.
+    is_calm: bool,
 }
 
 /// One candidate.
@@ -125,7 +127,7 @@ impl Deputies {
     }
 
     pub(super) fn on_event(&mut self, now: u64, node: usize, event: Option<&Event>) {
-        if let Some(Event::Resign { cooldown }) = event {
+        if let Some(Event::Resign { cooldown } | Event::HandOver { cooldown, .. }) = event {
             // It stands down first, and its clock may be slow.
             self.members[node].cools_until = self.members[node].cools_until.max(now + nanos(*cooldown * 2));
         }
@@ -175,6 +177,7 @@ impl<S: Store> World<S> {
             episodes: Vec::new(),
             awaited: None,
             slow_until: 0,
+            is_calm: false,
             random,
         };
         for _ in &self.nodes {

@@ -69,6 +69,12 @@ pub(super) fn a_dead_standby_leaves_the_list(dead: usize, is_listed: bool, waite
     broken("a_dead_standby_leaves_the_list", format!("{dead} is listed {waited:?} after its death"))
 }
 
+/// A standby outside of the list loses its turn, whatever its readiness and its priority are.
+pub(super) fn a_live_standby_keeps_its_place(removed: Option<usize>) -> InvariantResult {
+    let Some(node) = removed else { return Ok(()) };
+    broken("a_live_standby_keeps_its_place", format!("a renewal removes {node} from the list"))
+}
+
 /// The heartbeat does not go through the store, whether it works or not.
 pub(super) fn a_deputy_costs_no_requests(
     node: usize,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bellwether_core::election::etcd::{Call, EtcdEffect};
 use bellwether_core::election::{
     Effect, Event, HandoverRefusal, LockCheck, LockKind, NotedStandby, Notice, PublicState, Readiness, Reason,
-    RecordCall, RecordEffect, SUCCESSOR_CHECK_TIMEOUT, Settings,
+    RecordCall, RecordEffect, RecordWrite, SUCCESSOR_CHECK_TIMEOUT, Settings, SharedRecord,
 };
 use bellwether_core::ids::{Address, Identity, PodRevision, Priority, Protocol};
 use bellwether_core::time::Instant;
@@ -17,7 +17,7 @@ use bellwether_core::workers::Worker;
 
 pub(crate) use pods::PodFault;
 
-use super::{MachineFault, Node, SHORTEST_LEASE, Store, World, WorldEvent};
+use super::{InvariantResult, MachineFault, Node, SHORTEST_LEASE, Store, World, WorldEvent};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::{Check, Excuse, Lock, Scenario};
@@ -289,6 +289,13 @@ impl<S: Store> World<S> {
             .and(rules::an_address_is_that_of_the_leader(node, view, own))
             .and(rules::no_pod_leads_when_it_must_not(node, process));
         self.record_result(verdict);
+    }
+
+    pub(super) fn check_acceptance(&self, node: usize, before: &SharedRecord, write: &RecordWrite) -> InvariantResult {
+        let [had_accepted, has_accepted] =
+            [&before.note, &write.note].map(|note| note.successor.as_ref().is_some_and(|it| it.has_accepted));
+        let waits = self.nodes[node].waits_after_deletion();
+        rules::a_waiting_successor_does_not_accept(node, has_accepted && !had_accepted, waits)
     }
 
     pub(super) fn check_succession_notice(&mut self, node: usize, notice: &Notice) {

@@ -55,6 +55,11 @@ pub(super) fn the_successor_leads_next(successor: &Identity, next: Option<&Ident
     check("the_successor_leads_next", next == Some(successor), || format!("{successor} was named, and {next:?} leads"))
 }
 
+/// The leader would end a healthy term for a successor that lets its turn pass.
+pub(super) fn a_waiting_successor_does_not_accept(node: usize, accepts: bool, waits: bool) -> InvariantResult {
+    check("a_waiting_successor_does_not_accept", !(accepts && waits), || format!("{node} accepts, and may not claim"))
+}
+
 /// A typing error, or a candidate that cannot lead, must not cost a term.
 pub(super) fn a_wrong_name_ends_no_term(node: usize, before: Option<Term>, after: Option<Term>) -> InvariantResult {
     check("a_wrong_name_ends_no_term", before == after, || format!("{node} led {before:?}, and now {after:?}"))
