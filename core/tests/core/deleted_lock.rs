@@ -253,3 +253,14 @@ fn a_leader_writes_a_missing_key_held_again_and_releases_it_like_the_first() {
     scene.live(NANO);
     assert_eq!(scene.etcd.vetoes.held, None);
 }
+
+#[test]
+fn a_lock_key_without_a_lease_does_not_lengthen_the_wait_after_a_deletion() {
+    let (mut scene, _) = heir();
+    scene.etcd.delete_lock();
+    scene.etcd.operate(&OperatorAction::PutLock { holder: Identity::new(RIVAL), lease: None }).unwrap();
+    scene.answer_all();
+    scene.etcd.operate(&OperatorAction::DeletePrefix).unwrap();
+    scene.live(RIVAL_TTL + CLAIM_DELAY_MAX);
+    assert!(scene.leads(), "{:?}", scene.view().not_leading);
+}

@@ -7,7 +7,7 @@ use bellwether_core::election::etcd::{
     Call, CallErrorKind, EtcdEvent, EtcdKeys, Header, Layout, MovedKeys, Operation, WatchTarget,
 };
 use bellwether_core::election::{Event, LockKind, Notice, PublicState, Recovery, Settings};
-use bellwether_core::ids::{Identity, LeaseId, RaftTerm, Revision};
+use bellwether_core::ids::{EndpointId, Identity, LeaseId, RaftTerm, Revision};
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
 use bellwether_core::timings::{Timings, TimingsRequest};
@@ -366,4 +366,20 @@ fn a_second_key_does_not_block_the_queue_after_the_first_was_deleted_in_jeopardy
     scene.catch_up();
     scene.live(T);
     assert!(scene.leads() && scene.lead().term > term);
+}
+
+/// Its answer shows the key with a lease that is no longer this candidate's.
+#[test]
+fn a_check_of_an_endpoint_that_is_answered_after_a_move_shows_no_other_store() {
+    let mut scene = leader_after_an_election(CandidateTest::with_endpoints(2).leader());
+    scene.answer(Operation::Grant);
+    let transaction = scene.take(Operation::Move);
+    scene.event(EtcdEvent::Connected(EndpointId(1 - transaction.endpoint().0)));
+    let check = scene.take(Operation::Confirm);
+    let late = scene.apply(&check);
+    scene.deliver(&transaction);
+    scene.event(late);
+    scene.answer_all();
+    assert_eq!(scene.told(|notice| matches!(notice, Notice::EndpointRefused { .. })), 0);
+    assert!(scene.leads());
 }

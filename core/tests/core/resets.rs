@@ -151,3 +151,17 @@ fn a_lock_key_older_than_the_one_before_it_bars_a_candidate_though_no_revision_w
     assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
     assert_eq!(scene.told(|notice| matches!(notice, Notice::StoreReset { .. })), 1);
 }
+
+/// No cluster is known yet to which its revision could belong.
+#[test]
+fn a_first_answer_that_comes_too_late_bars_from_a_store_that_shows_less() {
+    let mut scene = CandidateTest::new();
+    (0..50).for_each(|_| scene.etcd.write_other_key());
+    let probe = scene.take(Operation::Probe);
+    let late = scene.apply(&probe);
+    scene.pass(R);
+    scene.event(late);
+    scene.etcd.wipe();
+    scene.live(T);
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
+}

@@ -3,6 +3,7 @@
 mod choice;
 mod etcd_leases;
 mod events;
+mod hindered;
 mod pings;
 mod restarts;
 mod stage;

@@ -96,3 +96,14 @@ fn a_leader_that_lacks_only_a_promise_does_not_renew_without_a_pause() {
         assert!(stage.replicas[A].count(|it| matches!(it, Effect::Tell(Notice::Renewed(_)))) <= 2);
     }
 }
+
+#[test]
+fn a_reconnect_window_that_has_passed_under_a_promise_does_not_stop_a_leader_that_becomes_free() {
+    let mut stage = Stage::with_standbys(ETCD, 1);
+    stage.set_reaches_store(A, false);
+    stage.live(WINDOW * 2);
+    stage.set_reaches_store(A, true);
+    stage.kill(B);
+    stage.live(P);
+    assert_eq!((stage.store.deputy(), stage.replicas[A].view().jeopardy_episodes), (None, 0));
+}

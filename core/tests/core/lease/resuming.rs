@@ -1,5 +1,7 @@
 //! Resuming the term of an earlier process.
 
+use std::time::Duration;
+
 use bellwether_core::election::{Event, Held, Memory, Recovery, Settings};
 use bellwether_core::ids::Term;
 use bellwether_core::timings::{Timings, TimingsRequest};
@@ -159,4 +161,14 @@ fn the_inherited_state_stays_if_the_process_stops_before_its_first_read() {
     stage.settle_answers();
     stage.pass(T);
     assert_eq!((stage.exited, stage.memory), (true, Some(memory)));
+}
+
+/// The stage fails a test whose candidate has a deadline that is already due.
+#[test]
+fn a_process_resumes_without_a_hot_loop_if_the_earlier_answers_had_no_validity() {
+    let leader = LeaseCandidateTest::leader();
+    let memory = Memory { validity: Duration::ZERO, ..memory_of(&leader) };
+    let mut stage = next_process(leader, memory.clone(), 8);
+    stage.catch_up();
+    assert_goes_on(&stage, memory.term);
 }

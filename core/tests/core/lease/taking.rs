@@ -123,3 +123,20 @@ fn a_standby_that_waits_does_not_poll() {
         assert_eq!(stage.requests(), []);
     }
 }
+
+#[test]
+fn a_silent_watch_does_not_hide_the_next_term_from_an_observer_of_a_free_or_missing_object() {
+    for exists in [true, false] {
+        let mut api = ApiServerModel::new();
+        if exists {
+            api.rival_writes(RIVAL, T, 1);
+            api.edit(|object| object.spec.holder = None);
+        }
+        let mut stage = LeaseCandidateTest::of(api, Settings { part: Participation::Observer, ..settings() });
+        stage.answer();
+        stage.silence_watch();
+        stage.api.rival_writes(RIVAL, T, 2);
+        stage.live(T);
+        assert!(stage.view().leader.is_some(), "exists: {exists}");
+    }
+}

@@ -110,3 +110,26 @@ fn a_claim_names_the_process_of_the_owner_that_gets_the_lock() {
     let named = stage.store.claims()[&lock("n").slot(0)].content.by.process.clone().unwrap();
     assert_eq!((named.pid(), named.program()), (8, "import?"));
 }
+
+#[test]
+fn a_waiter_stops_leaving_a_turn_to_a_dead_process_when_another_has_held_the_lock_twice_in_a_row() {
+    for kind in [StoreKind::Etcd, StoreKind::Lease] {
+        let (mut stage, _) = Stage::held(kind, 3);
+        // With a session, process 2 claims within the turn that process 1 leaves to process 0.
+        stage.take(2, "other");
+        let [first, second] = ["a", "b"].map(|owner| stage.send_as(1, owner, "n", take_within(LEASE)));
+        stage.play(SECOND / 5);
+        stage.ask(0, "n", RequestKind::Release);
+        stage.kill(0);
+        stage.wait_for(first);
+        for holder in [1, 2] {
+            stage.ask(holder, "n", RequestKind::Release);
+            stage.take(2, "n");
+            stage.play(SECOND / 5);
+        }
+        assert_eq!(stage.reply(second), None, "{kind:?}");
+        stage.send(2, "n", RequestKind::Release);
+        let took = stage.play_until(|stage| matches!(stage.reply(second), Some(Reply::Granted(_))));
+        assert!(took < kind.capabilities().limits.turn, "{kind:?}: {took:?}");
+    }
+}

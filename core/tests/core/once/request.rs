@@ -112,3 +112,15 @@ fn the_end_of_an_earlier_run_does_not_end_the_wait_after_a_failover() {
     assert!(matches!(resume(31), JobStep::Stop(JobObstacle::Failover)));
     assert!(matches!(resume(30 + TTL_SECONDS), JobStep::Write(_)));
 }
+
+#[test]
+fn a_start_waits_after_a_failover_although_the_new_server_has_written_the_record_before_its_read() {
+    let mut memory = process();
+    start(2).on_read(&mut memory, running(), at(5));
+    memory.note_silence(at(30));
+    let old = Lookup { server: PROMOTED, ..running() };
+    let stopped = written(end(1, Ending::Stopped).on_read(&mut process(), old, at(31)));
+    let mut take_over = |seconds| start(2).on_read(&mut memory, stopped.clone(), at(seconds));
+    assert!(matches!(take_over(31), JobStep::Stop(JobObstacle::Failover)));
+    assert!(matches!(take_over(30 + TTL_SECONDS), JobStep::Write(_)));
+}

@@ -1,7 +1,7 @@
 //! The candidate could get another row than before: in another table, on a former primary, in a new cluster, or from a dump.
 
-use bellwether_core::election::{Event, NotLeading, Notice, Reason, RecordKind};
-use bellwether_core::ids::Revision;
+use bellwether_core::election::{Event, NotLeading, Notice, Reason, RecordKind, SharedRecord};
+use bellwether_core::ids::{Revision, Uid};
 use bellwether_core::model::RowStore;
 use bellwether_core::table_choice::{FoundTable, TableChoice};
 
@@ -105,4 +105,23 @@ fn the_search_path_chooses_among_tables_only_if_no_other_one_has_the_election() 
     ] {
         assert_eq!(TableChoice::among(&tables, used), choice, "{tables:?}");
     }
+}
+
+/// After a deletion, a server whose clock is behind can give out a version again.
+#[test]
+fn a_later_row_with_the_version_of_a_restored_one_is_held_for_a_lease_of_its_own() {
+    let mut leader = RowTest::alone(settings(RecordKind::Replicated, 1));
+    let dump = leader.record().clone();
+    leader.live(T);
+    let later = SharedRecord { uid: Uid("later".into()), version: dump.version, ..leader.record().clone() };
+    let mut standby = leader.next(settings(RecordKind::Replicated, 2));
+    for row in [Some(dump), None] {
+        standby.api.put(row);
+        standby.live(T / 3);
+    }
+    standby.api.put(Some(later));
+    standby.live(T - MILLI);
+    assert!(!standby.leads());
+    standby.live(MOMENT * 10);
+    assert!(standby.leads());
 }

@@ -15,8 +15,8 @@ use bellwether_core::ids::{CallerId, DialId, Identity, MachineId, Nonce, Term};
 use bellwether_core::time::{ClockReading, Instant, WallTime};
 use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
-use self::store::{Connection, Store};
-pub use self::store::{ETCD, LEASE, ROW, STORES};
+use self::store::Connection;
+pub use self::store::{ETCD, LEASE, ROW, STORES, Store};
 use crate::etcd::error;
 
 /// P is the failover time, T the lease, M its margin, K the keep-alive interval, and SESSION the lease of a standby.
