@@ -4,6 +4,7 @@
 use bellwether_core::election::etcd::{EtcdEvent, EtcdKeys, Layout, WatchedChange};
 use bellwether_core::election::{Event, LockKind, Recovery, Settings};
 use bellwether_core::ids::EndpointId;
+use bellwether_core::timings::TimingsRequest;
 
 use crate::recovery::{self, SOON, life};
 use crate::scene::{CandidateTest, K, MILLI, V, bare, lease_of};
@@ -66,6 +67,15 @@ fn a_stop_after_a_lost_term_revokes_the_lease_only_when_the_answers_have_expired
         scene.live(V);
         assert!(scene.my_lock().is_none() && scene.has_exited(), "{layout:?}");
     }
+}
+
+#[test]
+fn a_leader_whose_lease_was_revoked_leads_a_new_term_although_its_old_answers_are_valid() {
+    let request = TimingsRequest { answer_validity: Some(V * 5), ..TimingsRequest::default() };
+    let mut scene = CandidateTest::with_timings(request).leader();
+    scene.etcd.revoke(scene.my_lease());
+    scene.live(V * 2);
+    assert!(scene.leads(), "{:?}", scene.view().not_leading);
 }
 
 #[test]

@@ -194,7 +194,7 @@ impl EtcdLock {
             Some((held, until)) if now.boot >= until => self.request(now, Call::DeleteHeld(held)),
             Some(_) | None => self.pending.give_up(Operation::DeleteHeld),
         }
-        let is_left_behind = self.link.is_standing_by() && self.lease_in_doubt().is_none();
+        let is_left_behind = self.link.is_standing_by() && !self.must_keep_keys() && self.lease_in_doubt().is_none();
         if let Some(lease) = self.held_lease().filter(|_| is_left_behind)
             && let Some(create_revision) = lease.claimed
             && self.observed_lock.attached_to(lease.id).is_none()

@@ -157,7 +157,7 @@ impl EtcdLock {
             }
             self.on_own_key_seen(key);
         }
-        let is_kept_out = self.is_queue() && self.link.is_follower() && self.is_kept_out();
+        let is_kept_out = self.is_queue() && self.link.is_follower() && self.is_kept_out() && !self.must_keep_keys();
         if self.own_key.state() == Registration::None && (!self.belongs_in_line() || is_kept_out) {
             self.remove_late_key(listed);
         }

@@ -53,8 +53,8 @@ impl Removals {
 }
 
 impl EtcdLock {
-    /// Whether deletes and revokes must wait. Code that would give up a lease or a term asks this first, so that the
-    /// lease is renewed meanwhile.
+    /// Whether deletes and revokes must wait. Most callers ask this first, because a deferred revoke ends the renewals, and
+    /// a candidate with a deferred delete cannot lead.
     pub(super) fn must_keep_keys(&self) -> bool {
         self.link.is_relied_on() && (!Protection::HeldDeletedAtOnce.is_off() || self.is_held())
     }

@@ -134,8 +134,12 @@ impl RecordLock {
         match self.other_leader(now) {
             _ if self.is_held() => NotLeading::Unconfirmed,
             Some(leader) if leader.identity == self.settings.identity => NotLeading::IdentityTaken,
-            // A leader that wants to hand over to this candidate refers to this reason.
-            Some(leader) => self.wait_after_deletion(now).unwrap_or(NotLeading::LockHeld(leader.identity)),
+            Some(leader) => {
+                // A sidecar that wants to hand over to this candidate refers to the wait. If another program leads, only
+                // `LockHeld` tells the alerts that somebody does.
+                let is_sidecar = self.observed.record().is_some_and(|record| record.term().is_some());
+                self.wait_after_deletion(now).filter(|_| is_sidecar).unwrap_or(NotLeading::LockHeld(leader.identity))
+            }
             None => self.why_waiting(now).unwrap_or(NotLeading::LockFree),
         }
     }

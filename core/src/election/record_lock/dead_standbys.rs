@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::RecordLock;
-use crate::election::record::{NotedStandby, RecordNote};
+use crate::election::record::{NotedStandby, NotedTerm, RecordNote};
 use crate::ids::{Identity, Nonce};
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
@@ -61,8 +61,9 @@ impl DeadStandbys {
         });
     }
 
-    /// `silent` are the entries of the standbys without a connection.
-    fn update(&mut self, now: Instant, silent: &[&NotedStandby], response_time: Duration) {
+    /// `silent` are the entries of the standbys without a connection. Their time to respond begins again while the store
+    /// fails.
+    fn update(&mut self, now: Instant, silent: &[&NotedStandby], response_time: Duration, store_fails: bool) {
         let is_over = |identity: &Identity, suspect: &mut Suspect| {
             let entry = silent.iter().find(|entry| entry.identity == *identity);
             entry.is_none_or(|entry| entry.nonce.is_some() && matches!(suspect.step, Step::Asked { .. }))
@@ -77,10 +78,22 @@ impl DeadStandbys {
             let new = Suspect { nonce: None, step: Step::Silent { ask_from: now.after(CONNECTED_WITHIN) } };
             let suspect = self.suspects.entry(entry.identity.clone()).or_insert(new);
             suspect.nonce = entry.nonce.or(suspect.nonce);
-            if entry.nonce.is_none() && matches!(suspect.step, Step::Silent { ask_from } if now >= ask_from) {
+            let begins_to_wait = match suspect.step {
+                Step::Silent { ask_from } => now >= ask_from && entry.nonce.is_none(),
+                Step::Asked { .. } => store_fails,
+            };
+            if begins_to_wait {
                 suspect.step = Step::Asked { dead_from: now.after(response_time) };
             }
         }
+    }
+}
+
+/// For a claim: removes the standbys that have not responded to the last leader. The new leader would take them for
+/// standbys of an older version, and hand over to them without an acceptance.
+pub(super) fn remove_unresponsive(standbys: &mut Vec<NotedStandby>, last_term: Option<&NotedTerm>) {
+    if last_term.is_some_and(|term| term.peer.is_some()) {
+        standbys.retain(|entry| entry.nonce.is_some());
     }
 }
 
@@ -91,7 +104,8 @@ impl RecordLock {
         if self.has_term() {
             let silent: Vec<_> = self.standbys().iter().filter(|entry| !calls(&entry.identity)).collect();
             // A standby with a silent watch reads when a renewal is overdue, and then writes.
-            dead.update(now.boot, &silent, self.settings.timings.keepalive_interval() + self.attempt_timeout() * 2);
+            let response_time = self.settings.timings.keepalive_interval() + self.attempt_timeout() * 2;
+            dead.update(now.boot, &silent, response_time, self.failing_since.is_some());
             dead.checked.retain(|standby| !calls(standby));
             self.dead_standbys = dead;
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::dead_standbys::remove_unresponsive;
 use super::{RecordLock, WonClaim, WriteKind};
 use crate::election::contract::RightToLead;
 use crate::election::notice::{ClaimResult, Notice};
@@ -80,6 +81,7 @@ impl RecordLock {
         write.spec.is_coordinated = false;
         write.note.term = Some(self.noted_term(now, self.token_of_claim(record), &write.spec));
         write.note.standbys = self.standbys_after_me();
+        remove_unresponsive(&mut write.note.standbys, record.note.term.as_ref());
         // If a claim is lost, the next one replaces the same version. Only an API server cannot write its own version.
         write.begins_term = !self.kind.is_lease() && !Protection::TermOfReplacedVersion.is_off();
         self.write(now, WriteKind::Acquire, write);

@@ -143,14 +143,38 @@ fn a_live_standby_that_cannot_call_keeps_its_place_with_one_write() {
     }
 }
 
+fn lacks_a_nonce(stage: &Stage) -> bool {
+    stage.store.record().is_some_and(|record| record.note.standbys.iter().any(|entry| entry.nonce.is_none()))
+}
+
 #[test]
-fn a_dead_standby_whose_nonce_was_removed_is_not_taken_for_an_older_version() {
+fn an_outage_of_the_store_does_not_use_up_a_standbys_time_to_respond() {
     for store in [LEASE, ROW] {
+        let mut stage = Stage::with_standbys(store, 1);
+        stage.replicas[A].is_blocked = true;
+        stage.join();
+        stage.set_reaches_store(C, false);
+        stage.live_until(T, lacks_a_nonce).expect("the leader asks");
+        stage.set_reaches_store(A, false);
+        stage.live(K * 3);
+        stage.set_reaches_store(A, true);
+        stage.live(P);
+        assert_eq!(listed(&stage), ["b", "c"]);
+    }
+}
+
+#[test]
+fn no_leader_takes_a_dead_standby_whose_nonce_was_removed_for_an_older_version() {
+    for (store, leader) in [(LEASE, A), (LEASE, B), (ROW, A), (ROW, B)] {
         let mut stage = Stage::with_standbys(store, 2);
         stage.kill(C);
-        stage.live_until(T, |stage| stage.store.record().unwrap().note.standbys[1].nonce.is_none()).unwrap();
-        stage.event(A, Event::HandOver { request: 1, to: Identity::new("c"), cooldown: T });
-        assert_eq!(stage.live_until(P, |stage| stage.leader() != Some(A)), None);
+        stage.live_until(T, lacks_a_nonce).expect("the leader asks");
+        if leader == B {
+            stage.kill(A);
+            stage.live(P + MOMENT);
+        }
+        stage.event(leader, Event::HandOver { request: 1, to: Identity::new("c"), cooldown: T });
+        assert_eq!(stage.live_until(P, |stage| stage.leader() != Some(leader)), None);
     }
 }
 

@@ -139,6 +139,9 @@ fn a_standby_that_waits_after_a_deletion_accepts_only_when_that_wait_is_over() {
     stage.api.delete();
     stage.catch_up();
     stage.api.rival_writes("newcomer", T * 2, 2);
+    stage.catch_up();
+    assert!(matches!(stage.view().not_leading, Some(NotLeading::LockHeld(_))), "the holder is another program");
+    stage.api.edit(|it| it.note.term = Some(NotedTerm::new(Holder::new("newcomer"), Epoch(0), it.version)));
     note_successor(&mut stage, ME, false);
     stage.live(T - SECOND * 2);
     assert_eq!(stage.api.object().note.successor, Some(successor(ME, false)));
