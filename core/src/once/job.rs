@@ -58,7 +58,7 @@ impl fmt::Display for JobName {
 }
 
 /// The usual time from one run to the next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobInterval(Duration);
 
 impl JobInterval {
@@ -135,7 +135,7 @@ impl fmt::Display for RunId {
 }
 
 /// For a command that bellwether watches: the run is lost if it is not renewed for this long.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct KeepAlive {
     ttl: Duration,
     /// Whether another machine may start it again when it is lost.
@@ -170,7 +170,7 @@ impl KeepAlive {
 }
 
 /// The scheduled times before and after that of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Neighbours {
     /// The one before.
     pub previous: WallTime,

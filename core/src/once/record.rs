@@ -15,7 +15,7 @@ use crate::time::WallTime;
 pub const STARTS_MAX: u8 = 2;
 
 /// The last run of a job.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct JobRecord {
     /// The id of the start.
     pub run: RunId,
@@ -42,7 +42,7 @@ pub struct JobRecord {
 }
 
 /// The state of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum RunState {
     /// A replica took it, and nothing more is known.

@@ -69,7 +69,7 @@ pub enum JobTask {
 }
 
 /// What the caller must do next. If the call fails, it calls [`JobRequest::on_failure`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Hash)]
 pub enum JobStep {
     /// Read the record, then call [`JobRequest::on_read`].
     Read,
@@ -84,7 +84,7 @@ pub enum JobStep {
 }
 
 /// A write of a job's record.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Hash)]
 pub struct JobWrite {
     /// The write must fail unless this holds.
     pub unchanged: Unchanged,
@@ -95,7 +95,7 @@ pub struct JobWrite {
 }
 
 /// An answer, with the record that it is about.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct JobAnswer {
     /// Whether the start may begin.
     pub decision: StartDecision,
@@ -110,7 +110,7 @@ pub struct JobAnswer {
 }
 
 /// Whether the start may begin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StartDecision {
     /// It has the run.
     Yours,
@@ -121,7 +121,7 @@ pub enum StartDecision {
 }
 
 /// Why a request has ended without an answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JobObstacle {
     /// A run would begin, and [`JobTask::Start`] forbids that.
     MayNotBegin,

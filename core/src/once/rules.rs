@@ -45,7 +45,7 @@ pub enum StartVerdict {
 }
 
 /// Why a start is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RefusalReason {
     /// Another start has this scheduled time.
     Taken,
@@ -62,7 +62,7 @@ pub enum RefusalReason {
 }
 
 /// Why it is not known yet whether to start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum UnknownStartReason {
     /// The last run has not ended, but its machine may be dead. Ask again after this time.
     MayStillRun(Duration),

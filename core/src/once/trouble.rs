@@ -7,7 +7,7 @@ use crate::ids::Identity;
 use crate::time::WallTime;
 
 /// What is wrong with a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum Trouble {
     /// It ended with this exit code.
@@ -19,7 +19,7 @@ pub enum Trouble {
 }
 
 /// What a start has found. It stays in the record: that start gets it again after a lost answer, and no other one does.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Report {
     /// The start that tells it.
     pub to: RunId,

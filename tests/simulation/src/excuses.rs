@@ -84,8 +84,8 @@ pub enum Excuse {
     UnknownLease,
     /// A leader whose kubelet is silent stays, because it knows of no ready standby.
     FullList,
-    /// The deputy is not killed, because it may be the only standby that watches the lock.
-    LongLine,
+    /// A failover may be slow, because all standbys that watch the lock key have died.
+    DeadFront,
     /// A leader has no deputy.
     BlockedPort,
     /// A failover takes the whole lease, because an older sidecar has dropped the deputy.
@@ -129,11 +129,11 @@ impl Excuse {
             Self::QueueOrder => (CHOICE, "the oldest key leads"),
             Self::SharedIdentity => ("docs/runbooks/README.md", "another process has its identity"),
             Self::ClientGoClaims => (CHOICE, "ignore this order"),
-            Self::OlderSuccessor => ("CHANGELOG.md", "It cannot accept a handover"),
+            Self::OlderSuccessor => ("CHANGELOG.md", "The first 0.2.0 cannot accept a handover"),
             Self::WaitingSuccessor => (CHOICE, "refuses while it could not claim"),
             Self::UnknownLease => ("docs/etcd.md", "has not read the leader's lease yet waits for a minute"),
             Self::FullList => (CHOICE, "knows only the three listed standbys"),
-            Self::LongLine => ("docs/etcd.md", "Only the first eight candidates watch the lock key"),
+            Self::DeadFront => ("docs/etcd.md", "If all eight have died, a failover can wait"),
             Self::BlockedPort => ("docs/deputy.md", "if the port is blocked"),
             Self::HiddenDeputy => ("CHANGELOG.md", "its writes can remove a dead leader's deputy"),
             Self::RaisedLease => (POSTGRES, "leaders keep to the old lease for one hour"),

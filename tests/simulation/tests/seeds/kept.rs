@@ -14,7 +14,11 @@ fn check(line: &str) -> Result<()> {
     let (lock, profile) = (Lock::from_str(lock, false), FaultProfile::from_str(profile, false));
     let scenario = Scenario {
         what: Simulated::from_str(what, false).map_err(invalid)?,
-        left_out: parse_left_out(&left_out.join(",")).map_err(invalid)?,
+        left_out: left_out
+            .iter()
+            .map(|list| parse_left_out(list).map_err(invalid))
+            .collect::<Result<Vec<_>>>()?
+            .concat(),
         ..Scenario::of_seed(lock.map_err(invalid)?, seed.parse()?, profile.map_err(invalid)?)
     };
     let outcome = run(&scenario);

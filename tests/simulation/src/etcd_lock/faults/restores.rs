@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bellwether_core::election::etcd::Layout;
 use bellwether_core::ids::Epoch;
 
 use super::MemberTurn;
@@ -91,7 +92,8 @@ impl EtcdWorld {
             None => self.store.cluster.wipe(self.now),
         }
         // The backup may be from just after an operator had deleted the key `held`.
-        if let Some(lock) = self.store.cluster.lock().filter(|_| self.store.cluster.vetoes().held.is_none()) {
+        let lacks_held = self.store.setup.cluster.layout == Layout::Key && self.store.cluster.vetoes().held.is_none();
+        if let Some(lock) = self.store.cluster.lock().filter(|_| lacks_held) {
             self.store.judge.record_exposure(lock.create_revision, Excuse::DeletedHeldKey);
         }
         self.note("etcd: the store is back, with less than it had");

@@ -172,9 +172,7 @@ impl EtcdJudge {
 
     /// A leader that takes a late event or response for the end of its own lock stops its work without a reason.
     pub(crate) fn only_a_deleted_lock_counts_as_deleted(&self, node: usize, term: Term) -> InvariantResult {
-        let exists = self.facts.lock.as_ref().is_some_and(|lock| lock.create_revision == term.token);
-        // A restore can bring a deleted key back, or give its revision to another key.
-        if !exists || self.excuses.allow(self.facts.wiped_at.map(|_| Excuse::RepeatedTerm)) {
+        if self.facts.lock.as_ref().is_none_or(|lock| lock.create_revision != term.token) {
             return Ok(());
         }
         broken("only_a_deleted_lock_counts_as_deleted", format!("{node} gives up {term}, and its key exists"))

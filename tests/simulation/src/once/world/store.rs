@@ -42,6 +42,7 @@ impl JobWorld {
     }
 
     fn steps(&mut self, run: usize, step: JobStep) {
+        self.judge.tally.digest.note(&(self.now, run, &step));
         let call = self.runs[run].call;
         match step {
             JobStep::Read => self.sends(run, MESSAGE_DELAY_MAX, JobWorldEvent::Reads { run, call }),

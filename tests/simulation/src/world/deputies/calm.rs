@@ -77,15 +77,20 @@ impl<S: Store> World<S> {
         self.count_requests_at_rest();
         self.deputies().is_calm = true;
         // The profile `successors` needs all its candidates for its own checks.
-        if !self.has_succession()
+        if self.has_succession() || self.excuses_twins() {
+            return;
+        }
+        self.play_outage();
+        // In these runs the front of the line can be a single standby. If that has died, nobody watches the lock until its
+        // key expires. So each run has only one of the two deaths.
+        let has_short_front = self.others() == FaultProfile::LongLines;
+        let kills_deputy = !has_short_front || self.deputies().random.coin();
+        if kills_deputy {
+            self.play_dead_deputy();
+        }
+        if !self.tally.excuse_if(has_short_front && kills_deputy, Excuse::DeadFront)
             && !self.tally.excuse_if(self.store.has_other_programs(), Excuse::ClientGoClaims)
-            && !self.excuses_twins()
         {
-            self.play_outage();
-            let has_long_line = self.others() == FaultProfile::LongLines;
-            if !self.tally.excuse_if(has_long_line, Excuse::LongLine) {
-                self.play_dead_deputy();
-            }
             self.play_silent_leader();
         }
     }
