@@ -292,10 +292,10 @@ impl<S: Store> World<S> {
     }
 
     pub(super) fn check_acceptance(&self, node: usize, before: &SharedRecord, write: &RecordWrite) -> InvariantResult {
-        let [had_accepted, has_accepted] =
+        let [accepted_before, has_accepted] =
             [&before.note, &write.note].map(|note| note.successor.as_ref().is_some_and(|it| it.has_accepted));
         let waits = self.nodes[node].waits_after_deletion();
-        rules::a_waiting_successor_does_not_accept(node, has_accepted && !had_accepted, waits)
+        rules::a_waiting_successor_does_not_accept(node, has_accepted && !accepted_before, waits)
     }
 
     pub(super) fn check_succession_notice(&mut self, node: usize, notice: &Notice) {
