@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use super::confirmation::Timeliness;
-use super::observed::Source;
-use super::{RecordLock, WriteKind};
+use super::RecordLock;
+use super::parts::{Source, WriteKind};
 use crate::election::contract::LockTask;
 use crate::election::record::SharedRecord;
 use crate::election::succession::successor_timeout;
@@ -25,34 +24,38 @@ impl RecordLock {
         record: Option<SharedRecord>,
         source: Source,
     ) {
-        self.floor.raise(at, record.as_ref());
-        self.note_term(record.as_ref());
+        self.history.on_record(at, record.as_ref(), self.settings.epoch);
         if source == Source::Watch {
-            self.on_watch_reported(now);
+            self.watch.on_event(now.boot);
+            self.contact.on_reached(now.boot);
         }
-        let (holder, line) = (self.observed.holder().cloned(), self.standbys().to_vec());
+        let (holder, line) = (self.observed.holder().cloned(), self.observed.standbys().to_vec());
         let is_change = self.observed.record() != record.as_ref();
         // An answer may skip changes. But no other candidate has claimed while this one had the right to lead, unless
         // it has sent a release.
         let has_right = self.limited_right().is_some_and(|right| !right.end().passed(now));
-        let has_kept_lock = has_right && self.won.is_some_and(|won| won.released_on.is_none());
+        let has_kept_lock = has_right && self.hold.claim().is_some_and(|won| won.released_on.is_none());
         let was_last_holder = self.is_held() && (source == Source::Watch || has_kept_lock);
         if !self.observed.update(now, at, record, source, was_last_holder) {
             return;
         }
-        self.read_at = None;
-        self.update_seniority();
+        self.reads.on_record_seen();
+        self.entry.on_list_seen(
+            self.observed.standbys(),
+            &self.settings,
+            self.link.directive.readiness,
+            self.is_held(),
+        );
         if self.observed.holder() != holder.as_ref() {
-            self.claim_delay = None;
+            self.campaign.on_holder_changed();
         }
-        if self.standbys() != line {
-            self.enter_at = None;
+        if self.observed.standbys() != line {
+            self.entry.cancel_write();
         }
         if is_change {
-            if source == Source::Answer && !self.is_notified() {
-                self.expect_report(now);
+            if source == Source::Answer && !self.reads.is_notified() {
+                self.watch.expect_event_by(now.boot.after(self.attempt_timeout()));
             }
-            self.conflict_backoff = None;
             self.note_stated_deputy();
             self.check_noted_term();
             self.confirm(now);
@@ -65,19 +68,20 @@ impl RecordLock {
 
     /// Sends the write that is due, if any.
     pub(super) fn advance_writes(&mut self, now: ClockReading) {
-        self.choose_delays(now);
+        self.campaign.choose_claim_delay(self.kind, &mut self.out.random);
+        self.choose_entry_time(now);
         let Some((write_kind, _)) = self.allowed_write().filter(|(_, at)| now.boot >= *at) else { return };
         if self.has_no_recent_answer(now) {
             // The store may get the requests although its answers do not arrive. Then each write would hold the
             // lock without a leader.
-            self.schedule_read(now.boot);
-            return self.advance_watch(now);
+            self.reads.require_by(now.boot);
+            return self.advance_observation(now);
         }
         let record = self.observed.record().cloned();
         match (write_kind, record) {
             (WriteKind::Create, None) => self.create(now),
             (WriteKind::Acquire, Some(record)) => {
-                self.free_from_before_claim = self.observed.free_from();
+                self.campaign.on_claim_sent(self.observed.free_from());
                 self.acquire(now, &record);
             }
             (WriteKind::Renew, Some(record)) => self.renew(now, &record),
@@ -90,7 +94,7 @@ impl RecordLock {
 
     /// Whether there has been no answer for one lease TTL.
     fn has_no_recent_answer(&self, now: ClockReading) -> bool {
-        self.answered_at.is_none_or(|at| now.boot >= at.after(self.lease_ttl()))
+        self.contact.answered_at().is_none_or(|at| now.boot >= at.after(self.lease_ttl()))
     }
 
     /// The next write, and when it is due.
@@ -103,21 +107,20 @@ impl RecordLock {
             return if self.observed.record().is_none() {
                 // The record is old, and its creation was lost.
                 Some((WriteKind::Create, at_once))
-            } else if self.release_by.is_some() {
+            } else if self.hold.is_releasing() {
                 Some((WriteKind::Release, at_once))
             } else if self.has_term() {
                 let is_urgent = self.has_outdated_note() || self.has_outdated_deputy();
-                Some((WriteKind::Renew, if is_urgent { at_once } else { self.renew_at }))
-            } else if self.wants_to_claim() && self.link.not_before().is_none() && self.timeliness != Timeliness::GaveUp
-            {
+                Some((WriteKind::Renew, if is_urgent { at_once } else { self.hold.renew_at() }))
+            } else if self.wants_to_claim() && self.link.not_before().is_none() && !self.hold.is_too_late() {
                 // An earlier claim was confirmed too late, or a release failed: claim the lock again.
                 Some((WriteKind::Acquire, at_once))
             } else {
                 let may_release = !self.link.is_relied_on() || Protection::ReleaseInUse.is_off();
-                may_release.then_some((WriteKind::Release, self.inherited_answers_until))
+                may_release.then_some((WriteKind::Release, self.inheritance.answers_until()))
             };
         }
-        if self.release_by.is_some() {
+        if self.hold.is_releasing() {
             return self.may_change_standbys().then_some((WriteKind::UpdateStandbys, at_once));
         }
         if self.releases_as_deputy() {
@@ -125,7 +128,8 @@ impl RecordLock {
         }
         let write_kind = if self.observed.record().is_some() { WriteKind::Acquire } else { WriteKind::Create };
         let claim = self.claim_at().map(|at| (write_kind, at));
-        let enter = self.accept_at().into_iter().chain(self.enter_at).min().map(|at| (WriteKind::UpdateStandbys, at));
+        let enter =
+            self.accept_at().into_iter().chain(self.entry.write_at()).min().map(|at| (WriteKind::UpdateStandbys, at));
         claim.into_iter().chain(enter).min_by_key(|(_, at)| *at)
     }
 
@@ -135,7 +139,7 @@ impl RecordLock {
         self.link.is_standing_by()
             && contends
             && !self.link.directive.work_is_running
-            && !self.is_barred
+            && !self.history.is_barred()
             && !self.is_coordinated()
             && self.too_short_lease().is_none()
     }
@@ -156,27 +160,23 @@ impl RecordLock {
                 let first = if follows_ready { behind_ready } else { free_from };
                 first.after(CLAIM_INTERVAL * u32::try_from(before.len()).ok()?)
             }
-            None if self.standbys().is_empty() => behind_ready.after(self.claim_delay?),
-            None => behind_ready.after(self.kind.delay_behind_list(self.claim_delay?)),
+            None if self.observed.standbys().is_empty() => behind_ready.after(self.campaign.claim_delay()?),
+            None => behind_ready.after(self.kind.delay_behind_list(self.campaign.claim_delay()?)),
         };
         let back = self.link.not_before().map(|until| until.min(free_from.after(self.kind.unclaimed_timeout())));
         Some(back.map_or(in_turn, |back| back.max(in_turn)))
     }
 
-    fn choose_delays(&mut self, now: ClockReading) {
-        if self.claim_delay.is_none() {
-            let (least, most) = self.kind.claim_delays();
-            self.claim_delay = Some(self.out.random.between(least, most));
-        }
-        self.choose_entry_time(now);
-    }
-
     /// The next write, and when it may be sent. While the known record is probably outdated, nothing is written.
     fn allowed_write(&self) -> Option<(WriteKind, Instant)> {
-        if self.writing.is_some() || !self.observed.is_known() || self.read_at.is_some() || self.is_barred {
+        if self.writes.in_flight().is_some()
+            || !self.observed.is_known()
+            || self.reads.blocks_writes()
+            || self.history.is_barred()
+        {
             return None;
         }
-        self.next_write().map(|(write_kind, at)| (write_kind, at.max(self.pause_until)))
+        self.next_write().map(|(write_kind, at)| (write_kind, self.contact.allows(at)))
     }
 
     pub(super) fn write_deadline(&self) -> Option<Instant> {

@@ -102,10 +102,10 @@ impl RecordLock {
     pub(in crate::election) fn note_callers(&mut self, now: ClockReading, calls: impl Fn(&Identity) -> bool) {
         let mut dead = std::mem::take(&mut self.dead_standbys);
         if self.has_term() {
-            let silent: Vec<_> = self.standbys().iter().filter(|entry| !calls(&entry.identity)).collect();
+            let silent: Vec<_> = self.observed.standbys().iter().filter(|entry| !calls(&entry.identity)).collect();
             // A standby with a silent watch reads when a renewal is overdue, and then writes.
             let response_time = self.settings.timings.keepalive_interval() + self.attempt_timeout() * 2;
-            dead.update(now.boot, &silent, response_time, self.failing_since.is_some());
+            dead.update(now.boot, &silent, response_time, self.contact.is_failing());
             dead.checked.retain(|standby| !calls(standby));
             self.dead_standbys = dead;
         }

@@ -28,7 +28,9 @@ impl RecordLock {
 
     /// The right of the last renewal, limited by the deputy's promise. While it lasts, no other candidate has claimed.
     pub(super) fn limited_right(&self) -> Option<RightToLead> {
-        self.right.map(|right| if Protection::RewriteWithoutPromise.is_off() { right } else { self.link.limit(right) })
+        self.hold
+            .right()
+            .map(|right| if Protection::RewriteWithoutPromise.is_off() { right } else { self.link.limit(right) })
     }
 
     /// The deputy that a write of this holder over `record` names. A failover may have brought back one that it has
@@ -79,7 +81,7 @@ impl RecordLock {
         if !self.observed.is_known() || (self.observed.is_old() && !Protection::ReleaseOfOldRecord.is_off()) {
             return Sight::Unknown;
         }
-        let term = self.observed.record().and_then(SharedRecord::term).filter(|_| !self.is_barred);
+        let term = self.observed.record().and_then(SharedRecord::term).filter(|_| !self.history.is_barred());
         let Some((identity, term)) = term.map(|term| (term.holder.identity(), term)) else {
             return Sight::NoOtherLeader;
         };
@@ -89,14 +91,14 @@ impl RecordLock {
         let stated =
             self.stated_deputy.as_ref().filter(|it| Some(&it.spec) == self.observed.record().map(|it| &it.spec));
         let (peer, deputy) = stated.map_or((None, None), |it| (Some(it.peer.clone()), it.deputy.clone()));
-        let (read_sent, is_at_front) = (self.last_read, self.is_listed());
+        let (read_sent, is_at_front) = (self.reads.last_sent(), self.is_listed());
         Sight::Leader(SeenLeader { identity, token: term.token, peer, deputy, read_sent, is_at_front })
     }
 
     /// When to read, because a promise of this standby ends.
     pub(super) fn deputy_read_at(&self) -> Option<Instant> {
         match self.link.directive.deputy.duty {
-            Duty::Check { from } => Some(from).filter(|from| self.last_read < *from),
+            Duty::Check { from } => Some(from).filter(|from| self.reads.last_sent() < *from),
             Duty::None | Duty::Find { .. } | Duty::Release(_) => None,
         }
     }

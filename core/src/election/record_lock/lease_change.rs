@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use super::{RecordLock, WriteKind};
+use super::RecordLock;
+use super::parts::WriteKind;
 use crate::election::notice::Notice;
 use crate::election::record::{LeaseChange, RecordKind, SharedRecord};
 use crate::protections::Protection;
@@ -55,7 +56,7 @@ impl RecordLock {
 
     /// Until the change is forgotten, a slow restart of the server stops the leader, and then costs the longest lease.
     pub(super) fn report_lease_change(&mut self, write_kind: WriteKind, timings: Timings, record: &SharedRecord) {
-        let is_new = write_kind != WriteKind::Renew || timings != self.held_timings;
+        let is_new = write_kind != WriteKind::Renew || timings != self.hold.timings();
         if is_new && timings != self.settings.timings && self.settings.peer().is_some() {
             let remaining = record.note.lease_change.map_or(REMEMBERED_FOR, |change| change.remaining);
             self.out.report(Notice::LeaseNotRaisedYet { lease: timings.lease_ttl(), remaining });

@@ -15,78 +15,37 @@
 
 mod claim;
 mod confirmation;
-mod contact;
 mod dead_standbys;
 mod deputy;
-mod hold;
+mod holding;
 mod lease_change;
-mod observed;
 mod old_record;
+mod parts;
+mod read_schedule;
 mod requests;
 mod restore;
 mod resume;
 mod standbys;
+mod status;
 mod successor;
-mod watch;
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::contract::{Directive, LeadershipLink, LockStatus, LockTask, LockUpdate, RightToLead};
+use super::contract::{Directive, LeadershipLink, LockStatus, LockTask, LockUpdate};
 use super::outbox::Outbox;
 use super::reason::Reason;
 use super::record::{Holder, RecordEvent, RecordKind};
-use super::settings::{Memory, Recovery, Settings};
-use crate::backoff::Backoff;
-use crate::ids::Revision;
-use crate::ids::Server;
-use crate::time::{ClockReading, Instant, WallTime};
-use crate::timings::Timings;
-use confirmation::{Timeliness, UnconfirmedWrite};
+use super::settings::Settings;
+use crate::time::{ClockReading, Instant};
 use dead_standbys::DeadStandbys;
 use deputy::StatedDeputy;
-use observed::{ObservedRecord, Source};
-use requests::{InFlight, WriteInFlight};
-use restore::{Floor, Highest};
-use standbys::Seniority;
-use watch::{RecordWatch, WATCH_BACKOFF};
+use parts::{
+    Campaign, Contact, History, Hold, Inheritance, ListEntry, ObservedRecord, Reads, RecordWatch, Source, Writes,
+};
 
-/// How long a process that ends may take to remove itself from the list of standbys. If it stays listed, the next
-/// failover takes a moment longer.
-const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// What a write is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum WriteKind {
-    /// To create the record.
-    Create,
-    /// To claim the lock.
-    Acquire,
-    /// To renew the lock.
-    Renew,
-    /// To resume the term of an earlier process.
-    Resume,
-    /// To release the lock, as its holder or as the deputy.
-    Release,
-    /// To change the list of standbys.
-    UpdateStandbys,
-}
-
-/// The last timestamp of a process that has sent no claim, renewal or release.
-const NO_TIMESTAMP: WallTime = WallTime::from_unix_nanos(0);
-
-/// The claim by which this candidate holds the lock.
-#[derive(Clone, Copy, Debug)]
-struct WonClaim {
-    /// The token of the term.
-    token: Revision,
-    acquired: Option<WallTime>,
-    /// The server to which a release of this claim was first sent.
-    released_on: Option<Server>,
-}
-
-/// The lock as this candidate knows it, and the state for claiming, renewing and releasing it.
+/// The lock as this candidate knows it, and the state for claiming, renewing and releasing it. Each of the [parts] keeps
+/// its own fields right. The methods of this type say what one part means for the others.
 #[derive(Clone, Debug)]
 pub(super) struct RecordLock {
     settings: Arc<Settings>,
@@ -96,74 +55,23 @@ pub(super) struct RecordLock {
     /// What this process writes as the holder.
     me: Holder,
 
-    /// The record as it was last seen.
+    // What this candidate holds, or wants to hold.
+    hold: Hold,
+    inheritance: Inheritance,
+    campaign: Campaign,
+    entry: ListEntry,
+
+    // What it knows of the store.
     observed: ObservedRecord,
-    watch: RecordWatch,
-    watch_backoff: Backoff,
-    /// When the record must be read, because a change may have been missed. Until then nothing is written.
-    read_at: Option<Instant>,
-    /// When the watch reported a change, if no read was sent since.
-    notified_at: Option<Instant>,
-    /// When the last successful read was sent.
-    last_read: Instant,
-    reading: Option<InFlight>,
-    floor: Floor,
-    highest: Highest,
-    /// May not lead, because terms could go back. With a Lease this lasts until the process is restarted.
-    is_barred: bool,
-
-    /// The write under way. There is at most one, so that the writes of this process cannot conflict with each other.
-    writing: Option<WriteInFlight>,
-    unconfirmed: VecDeque<UnconfirmedWrite>,
-    /// A claim over this version may have succeeded. Later refusals say nothing about it.
-    lost_claim: Option<Revision>,
-    timeliness: Timeliness,
-    /// Present after a conflict, until the record changes: the pauses after further conflicts.
-    conflict_backoff: Option<Backoff>,
-    /// The last `renewTime` that was sent.
-    last_timestamp: WallTime,
-    won: Option<WonClaim>,
-    /// When the lock became free before the last claim.
-    free_from_before_claim: Option<Instant>,
-    /// What an earlier process left.
-    recovery: Recovery,
-    /// A claim of the earlier process that the store may still carry out.
-    inherited_claim: Option<Box<Memory>>,
-    /// When the last answer of that process expires.
-    inherited_answers_until: Instant,
-    /// When the last successful write with this process as the holder was sent.
-    renewed: Option<ClockReading>,
-    /// The timings that apply to this write. After `--lease-ttl` was raised, they may be shorter than the settings.
-    held_timings: Timings,
-    /// The right to lead that this write gives. A promise may limit it: see `limited_right`.
-    right: Option<RightToLead>,
-    /// When to renew next.
-    renew_at: Instant,
-    /// While the lock is being released: until when that may take.
-    release_by: Option<Instant>,
-    /// After a failure: no request before this instant.
-    pause_until: Instant,
-    backoff: Backoff,
-
-    /// The random delay before this candidate claims a free lock. It does not apply to a listed standby.
-    claim_delay: Option<Duration>,
-    /// When to enter the list of standbys.
-    enter_at: Option<Instant>,
-    seniority: Seniority,
+    history: History,
     dead_standbys: DeadStandbys,
     stated_deputy: Option<Box<StatedDeputy>>,
-    /// When it last could not lead for a reason of its own, such as an unhealthy application.
-    ineligible_at: Option<Instant>,
 
-    answered_at: Option<Instant>,
-    failing_since: Option<Instant>,
-    is_silent: bool,
-    /// Why the last request failed.
-    failure: Option<Arc<str>>,
-    /// The message with which the store last refused a request.
-    refusal: Option<Arc<str>>,
-    /// With a deputy: the store has refused this standby's entry in the list, so it would refuse its release too.
-    is_entry_refused: bool,
+    // How it talks to the store.
+    contact: Contact,
+    watch: RecordWatch,
+    reads: Reads,
+    writes: Writes,
 }
 
 impl RecordLock {
@@ -174,53 +82,24 @@ impl RecordLock {
         now: ClockReading,
         out: Outbox,
     ) -> Self {
-        let me = Holder::of(&settings.identity, settings.nonce);
         Self {
-            recovery: settings.recovery.clone(),
-            inherited_answers_until: settings.recovery.answers_until(now.boot),
-            observed: ObservedRecord::unknown(settings.timings.lease_ttl()),
-            held_timings: settings.timings,
-            settings,
             kind,
             out,
             link: LeadershipLink::new(directive),
-            me,
-            watch: RecordWatch::Closed { open_at: now.boot, needs_read: true },
-            watch_backoff: WATCH_BACKOFF,
-            read_at: None,
-            notified_at: None,
-            last_read: now.boot,
-            reading: None,
-            floor: Floor::ZERO,
-            highest: Highest::ZERO,
-            is_barred: false,
-            writing: None,
-            unconfirmed: VecDeque::new(),
-            lost_claim: None,
-            timeliness: Timeliness::InTime,
-            conflict_backoff: None,
-            last_timestamp: NO_TIMESTAMP,
-            won: None,
-            free_from_before_claim: None,
-            renewed: None,
-            right: None,
-            renew_at: now.boot,
-            release_by: None,
-            pause_until: now.boot,
-            backoff: Backoff::STORE,
-            claim_delay: None,
-            enter_at: None,
-            seniority: Seniority::New,
+            me: Holder::of(&settings.identity, settings.nonce),
+            hold: Hold::new(now.boot, settings.timings),
+            inheritance: Inheritance::new(now.boot, &settings.recovery),
+            campaign: Campaign::default(),
+            entry: ListEntry::NEW,
+            observed: ObservedRecord::unknown(settings.timings.lease_ttl()),
+            history: History::EMPTY,
             dead_standbys: DeadStandbys::default(),
             stated_deputy: None,
-            inherited_claim: None,
-            ineligible_at: None,
-            answered_at: None,
-            failing_since: None,
-            is_silent: false,
-            failure: None,
-            refusal: None,
-            is_entry_refused: false,
+            contact: Contact::new(now.boot),
+            watch: RecordWatch::new(now.boot, kind),
+            reads: Reads::new(now.boot),
+            writes: Writes::default(),
+            settings,
         }
     }
 
@@ -228,16 +107,19 @@ impl RecordLock {
     pub(super) fn handle_event(&mut self, now: ClockReading, event: RecordEvent) {
         match event {
             RecordEvent::Answered { id, result } => self.on_answered(now, id, result),
-            RecordEvent::Changed { watch, record } if self.is_watching(watch) => {
+            RecordEvent::Changed { watch, record } if self.watch.is_current(watch) => {
                 self.observe_record(now, record.version, Some(record), Source::Watch);
             }
-            RecordEvent::Deleted { watch, at } if self.is_watching(watch) => {
+            RecordEvent::Deleted { watch, at } if self.watch.is_current(watch) => {
                 self.observe_record(now, at, None, Source::Watch);
             }
-            RecordEvent::Notified { watch } if self.is_watching(watch) => self.on_notified(now),
+            RecordEvent::Notified { watch } if self.watch.is_current(watch) => {
+                self.reads.on_notified(now.boot);
+                self.watch.on_event(now.boot);
+            }
             RecordEvent::HolderGone(holder) => self.observed.note_gone(now.boot, holder),
-            RecordEvent::WatchEnded { watch, error } if self.is_watching(watch) => {
-                self.on_watch_ended(now, error);
+            RecordEvent::WatchEnded { watch, error } if self.watch.is_current(watch) => {
+                self.watch.on_ended(now.boot, error, &mut self.out);
             }
             // From a watch that was closed.
             RecordEvent::Changed { .. }
@@ -252,11 +134,11 @@ impl RecordLock {
         let task = directive.task;
         let before = std::mem::replace(&mut self.link.directive, directive);
         if self.link.directive.deputy.needs_answer && !before.deputy.needs_answer {
-            self.schedule_read(now.boot);
+            self.reads.require_by(now.boot);
         }
         if task != before.task {
             match task {
-                LockTask::Regain => self.renew_at = now.boot,
+                LockTask::Regain => self.hold.renew_now(now.boot),
                 LockTask::Release { leave } => self.release(now, leave),
                 LockTask::Watch | LockTask::Resume | LockTask::Contend { .. } | LockTask::Lead | LockTask::Keep => {}
             }
@@ -266,7 +148,7 @@ impl RecordLock {
 
     /// The next update for leadership.
     pub(super) fn poll_update(&mut self) -> Option<LockUpdate> {
-        self.link.poll(self.right)
+        self.link.poll(self.hold.right())
     }
 
     /// Gives up everything that has timed out, and says who can lead next. Must run before anything new is decided.
@@ -281,31 +163,33 @@ impl RecordLock {
     /// Starts everything that the directive needs and that is not running yet.
     pub(super) fn advance(&mut self, now: ClockReading) {
         if self.link.is_follower() && !self.may_lead() {
-            self.ineligible_at = Some(now.boot);
+            self.campaign.on_ineligible(now.boot);
         }
         self.advance_recovery(now);
         let has_to_wait = self.is_resuming() || self.link.directive.is_lock_check_pending;
         if self.link.is_starting() && self.observed.is_known() && !has_to_wait {
-            self.link.report_ready(if self.may_lead() && !self.is_barred {
+            self.link.report_ready(if self.may_lead() && !self.history.is_barred() {
                 Reason::Registered
             } else {
                 Reason::NotEligible
             });
         }
-        self.advance_watch(now);
+        self.advance_observation(now);
         self.advance_writes(now);
-        self.advance_contact(now);
+        if let Some(notice) = self.contact.advance(now.boot, self.attempt_timeout()) {
+            self.out.report(notice);
+        }
     }
 
     /// When [`expire`](Self::expire) or [`advance`](Self::advance) is due next.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let deadlines = [
             self.requests_deadline(),
-            self.watch_deadline(),
+            self.observation_deadline(),
             self.write_deadline(),
-            self.contact_deadline(),
+            self.contact.deadline(self.attempt_timeout()),
             self.old_record_deadline(),
-            self.release_by,
+            self.hold.release_by(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -327,18 +211,18 @@ impl RecordLock {
         self.settings.timings.lease_ttl()
     }
 
-    fn lose(&mut self, reason: Reason) {
-        self.right = None;
-        self.link.lose(reason);
-    }
-
-    /// The claim of this process does not count any more. A candidate that stands down does not lead anyway.
-    fn lose_claim(&mut self, reason: Reason) {
-        self.won = None;
-        self.right = None;
+    /// Ends the term, but leaves a candidate that stands down as it is: that one does not lead anyway.
+    fn lose_term(&mut self, reason: Reason) {
         if self.link.term().is_some() {
+            self.hold.lose_right();
             self.link.lose(reason);
         }
+    }
+
+    /// The claim of this process does not count any more.
+    fn lose_claim(&mut self, reason: Reason) {
+        self.hold.lose_claim();
+        self.lose_term(reason);
     }
 
     /// Whether leadership knows of a term that this process may still hold.

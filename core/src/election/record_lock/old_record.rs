@@ -7,7 +7,6 @@
 //! record must still show its claim.
 
 use super::RecordLock;
-use super::standbys::Seniority;
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::protections::Protection;
@@ -16,26 +15,21 @@ use crate::time::{ClockReading, Instant};
 impl RecordLock {
     /// A read was answered by another server than the one before, or shows a restored record.
     pub(super) fn on_server_changed(&mut self, now: ClockReading) {
-        // It was decided for the other server, so it cannot succeed on this one.
-        self.writing = None;
-        self.unconfirmed.clear();
-        self.lost_claim = None;
-        self.conflict_backoff = None;
-        self.renew_at = now.boot;
-        // The list may show the entry of an earlier process again, and that is no twin.
-        self.seniority = self.seniority.min(Seniority::Settled);
-        self.replace_watch(now);
+        self.writes.on_server_changed();
+        self.hold.renew_now(now.boot);
+        self.entry.on_server_changed();
+        self.watch.replace(now.boot, &mut self.out);
         self.out.report(Notice::ServerChanged);
     }
 
     /// Gives up the term if the record is old, and this candidate may not write over it.
     pub(super) fn check_old_record(&mut self, now: ClockReading) {
-        let Some(won) = self.won.filter(|_| self.observed.is_old() && self.has_term()) else { return };
+        let Some(won) = self.hold.claim().filter(|_| self.observed.is_old() && self.has_term()) else { return };
         let has_right = self.limited_right().is_some_and(|right| !right.end().passed(now));
         let is_released = won.released_on.is_some_and(|server| server != self.observed.server());
         // Not every candidate notices a restore, so another one may have claimed since, or may do so at once.
         let is_undone = self.observed.restored_at().is_some() && (won.released_on.is_some() || !self.shows_own_claim());
-        let has_nothing_to_release = self.release_by.is_some() && !self.shows_own_claim();
+        let has_nothing_to_release = self.hold.is_releasing() && !self.shows_own_claim();
         // After an operator has deleted the record, another candidate may have claimed although this one has its right.
         let noted = self.observed.record().and_then(|record| record.note.term.as_ref());
         let is_superseded = noted.is_some_and(|term| term.epoch == self.settings.epoch && term.token > won.token);

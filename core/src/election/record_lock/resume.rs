@@ -6,12 +6,13 @@
 
 use std::time::Duration;
 
-use super::{NO_TIMESTAMP, RecordLock, WonClaim, WriteKind};
+use super::RecordLock;
+use super::parts::{UnconfirmedWrite, WriteKind};
 use crate::election::contract::{LockStatus, LockTask, LockUpdate};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::election::record::{NotedTerm, SharedRecord};
-use crate::election::settings::{Held, Memory, Recovery};
+use crate::election::settings::{Held, Memory};
 use crate::ids::Term;
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
@@ -24,12 +25,11 @@ impl RecordLock {
     pub(super) fn advance_recovery(&mut self, now: ClockReading) {
         let is_unwanted =
             matches!(self.link.directive.task, LockTask::Watch | LockTask::Release { .. } | LockTask::Keep);
-        if let Recovery::Resume(memory) = &self.recovery
+        if let Some(memory) = self.inheritance.term_to_resume()
             && self.observed.is_known()
             && (is_unwanted || now.boot >= memory.sent.after(memory.ttl))
         {
-            let not_before = self.inherited_answers_until;
-            self.recovery = Recovery::Release { memory: memory.clone(), not_before };
+            self.inheritance.decide_to_release();
             self.check_recovery();
         }
     }
@@ -37,45 +37,34 @@ impl RecordLock {
     /// Forgets the earlier process if the record does not show its claim any more, or is old. Then the claim of another
     /// candidate may have been lost. The saved time cannot rule that out, because the boot clock may have stood still.
     pub(super) fn check_recovery(&mut self) {
-        let is_first_look = self.inherited_claim.is_none();
-        if let Some(claim) = self.inherited_claim.take().filter(|_| !self.is_held()) {
-            self.recovery = Recovery::Release { memory: *claim, not_before: self.inherited_answers_until };
+        let was_pending = self.inheritance.pending_claim().is_some();
+        if was_pending && self.is_held() {
+            self.inheritance.on_lock_held();
+        } else if was_pending {
+            self.inheritance.decide_to_release();
         }
         let protection =
             if self.is_resuming() { Protection::ResumeOverOldRecord } else { Protection::InheritedReleaseOfOldRecord };
         let is_old = self.observed.is_old() && !protection.is_off();
-        let is_named = self.recovery.memory().is_some_and(|memory| self.names(memory));
-        if self.is_barred || is_old || !is_named {
-            match std::mem::replace(&mut self.recovery, Recovery::Nothing) {
-                Recovery::Resume(Memory { term, .. }) => self.out.report(Notice::NotResumed { term }),
-                Recovery::Release { .. } if is_named => self.out.report(Notice::Released { confirmed: false }),
-                Recovery::Release { memory, .. } if self.may_succeed(&memory) => {
-                    self.inherited_claim = Some(Box::new(memory));
-                    if is_first_look {
-                        self.lost_claim = self.observed.record().map(|record| record.version);
-                    }
-                }
-                Recovery::Release { .. } | Recovery::Nothing => {}
+        let is_named = self.inheritance.lock().is_some_and(|memory| self.names(memory));
+        if self.history.is_barred() || is_old || !is_named {
+            let record = self.observed.record().filter(|_| !self.history.is_barred());
+            self.inheritance.abandon(is_named, record, &mut self.out);
+            if let Some(record) = record.filter(|_| !was_pending && self.inheritance.pending_claim().is_some()) {
+                self.writes.on_claim_in_doubt(record.version);
             }
         }
     }
 
-    /// Whether the record may still have the version that a saved claim replaces. Its token is at least that version.
-    fn may_succeed(&self, claim: &Memory) -> bool {
-        let Held::Record { uid, .. } = &claim.held else { return false };
-        let is_unchanged = |record: &SharedRecord| record.uid == *uid && record.version <= claim.term.token;
-        claim.is_for_release && !self.is_barred && self.observed.record().is_some_and(is_unchanged)
-    }
-
     /// Whether the lock of an earlier process must still be resumed or released.
     pub(super) const fn is_recovering(&self) -> bool {
-        self.recovery.memory().is_some()
+        self.inheritance.lock().is_some()
     }
 
     /// The duration that this holder asks for. Answers of the earlier process rely on the duration that it wrote, so
     /// that is not lowered while they are valid.
     pub(super) fn duration_to_write(&self, now: ClockReading, record: &SharedRecord) -> Duration {
-        let is_relied_on = now.boot < self.inherited_answers_until && !Protection::NoInheritedDuration.is_off();
+        let is_relied_on = now.boot < self.inheritance.answers_until() && !Protection::NoInheritedDuration.is_off();
         record.duration().filter(|_| is_relied_on).unwrap_or_default().max(self.lease_ttl())
     }
 
@@ -96,20 +85,19 @@ impl RecordLock {
 
     /// Whether this process may still resume the term of an earlier one.
     pub(super) const fn is_resuming(&self) -> bool {
-        matches!(self.recovery, Recovery::Resume(_))
+        self.inheritance.term_to_resume().is_some()
     }
 
     /// The write that replaces or removes an earlier process as the holder, and when it is due.
     pub(super) fn inherited_write(&self) -> Option<(WriteKind, Instant)> {
-        match &self.recovery {
-            Recovery::Nothing => None,
-            Recovery::Resume(_) => Some((WriteKind::Resume, self.observed.since())),
-            Recovery::Release { not_before, .. } => Some((WriteKind::Release, *not_before)),
+        if self.is_resuming() {
+            return Some((WriteKind::Resume, self.observed.since()));
         }
+        self.is_recovering().then(|| (WriteKind::Release, self.inheritance.answers_until()))
     }
 
     pub(super) fn write_resume(&mut self, now: ClockReading, record: &SharedRecord) {
-        let Recovery::Resume(Memory { term, validity, .. }) = self.recovery else { return };
+        let Some(&Memory { term, validity, .. }) = self.inheritance.term_to_resume() else { return };
         self.out.report(Notice::Resuming { term });
         self.link.notify(LockUpdate::Resuming { validity });
         let mut write = self.write_as_holder(now, record);
@@ -120,11 +108,10 @@ impl RecordLock {
 
     /// This process now holds the lock, and the term continues.
     pub(super) fn on_resumed(&mut self, now: ClockReading, sent: ClockReading, record: &SharedRecord) {
-        let Recovery::Resume(Memory { term, .. }) = self.recovery else { return };
-        self.recovery = Recovery::Nothing;
-        self.won = Some(WonClaim { token: term.token, acquired: record.spec.acquired, released_on: None });
-        self.note_renewal(sent);
-        let right = self.right.filter(|right| !right.end().passed(now));
+        let Some(&Memory { term, .. }) = self.inheritance.term_to_resume() else { return };
+        self.inheritance.on_lock_held();
+        self.hold.on_acquired(sent, term.token, record.spec.acquired);
+        let right = self.hold.right_at(now);
         if let Some(right) = right.filter(|_| self.link.is_starting() && self.link.directive.task != LockTask::Watch) {
             self.link.win(term, right, Reason::Inherited);
         }
@@ -132,15 +119,15 @@ impl RecordLock {
 
     /// The state to save, so that the next process of this candidate can resume the term.
     pub(in crate::election) fn memory(&self) -> Option<Memory> {
-        if let Some(claim) = &self.inherited_claim {
-            return self.memory_of_claim().or_else(|| Some(Memory::clone(claim)));
+        if let Some(claim) = self.inheritance.pending_claim() {
+            return self.memory_of_claim().or_else(|| Some(claim.clone()));
         }
         let term = match (self.link.status, self.link.directive.task) {
             // Until this process leads, the state that the earlier process saved is still right.
-            (LockStatus::Unknown, task) if !task.is_standing_down() => return self.recovery.memory().cloned(),
+            (LockStatus::Unknown, task) if !task.is_standing_down() => return self.inheritance.lock().cloned(),
             // The next process must release that lock if this one dies before it has sent the release.
-            (LockStatus::Unknown | LockStatus::NoTerm, _) if self.last_timestamp == NO_TIMESTAMP => {
-                return self.recovery.memory().cloned();
+            (LockStatus::Unknown | LockStatus::NoTerm, _) if !self.writes.has_written_holder() => {
+                return self.inheritance.lock().cloned();
             }
             (LockStatus::NoTerm, _) if self.settings.peer().is_some() => return self.memory_of_claim(),
             (LockStatus::Unknown | LockStatus::NoTerm, _) | (LockStatus::Holding(_), LockTask::Release { .. }) => {
@@ -148,21 +135,21 @@ impl RecordLock {
             }
             (LockStatus::Holding(term), _) => term,
         };
-        let (record, renewed) = self.observed.record().filter(|_| self.is_held()).zip(self.renewed)?;
+        let (record, sent) = self.observed.record().filter(|_| self.is_held()).zip(self.hold.renewed_at())?;
         let held = Held::Record {
             uid: record.uid.clone(),
             holder: self.me.clone(),
-            acquired: self.won?.acquired?,
+            acquired: self.hold.claim()?.acquired?,
             claimants: Vec::new(),
         };
-        let (ttl, validity) = (self.held_timings.lease_ttl(), self.settings.timings.answer_validity());
-        Some(Memory { held, ttl, term, sent: renewed.boot, validity, is_for_release: false })
+        let (ttl, validity) = (self.hold.timings().lease_ttl(), self.settings.timings.answer_validity());
+        Some(Memory { held, ttl, term, sent, validity, is_for_release: false })
     }
 
     /// A claim has the long lease, and no deputy yet. It may succeed although its answer is lost.
     fn memory_of_claim(&self) -> Option<Memory> {
-        let (sent, claim) = self.unconfirmed_claim()?;
-        let claimants = match self.inherited_claim.as_ref().map(|inherited| &inherited.held) {
+        let UnconfirmedWrite { sent, write: claim, .. } = self.writes.unconfirmed_claim()?;
+        let claimants = match self.inheritance.pending_claim().map(|inherited| &inherited.held) {
             Some(Held::Record { holder, claimants, .. }) => {
                 claimants.iter().take(CLAIMANTS_MAX - 1).chain([holder]).cloned().collect()
             }
@@ -177,13 +164,13 @@ impl RecordLock {
             },
             ttl: self.lease_ttl(),
             term: Term { epoch: self.settings.epoch, token: claim.note.term.as_ref()?.token },
-            sent,
-            validity: self.settings.timings.answer_validity().max(self.inherited_answers_until.since(sent)),
+            sent: sent.boot,
+            validity: self.settings.timings.answer_validity().max(self.inheritance.answers_until().since(sent.boot)),
             is_for_release: true,
         })
     }
 
     pub(in crate::election) fn may_remain(&self, memory: &Memory) -> bool {
-        !self.is_barred && !self.observed.is_old() && self.names(memory)
+        !self.history.is_barred() && !self.observed.is_old() && self.names(memory)
     }
 }

@@ -10,7 +10,8 @@
 
 use std::time::Duration;
 
-use super::{RecordLock, WriteKind};
+use super::RecordLock;
+use super::parts::{Seniority, WriteKind};
 use crate::election::readiness::Readiness;
 use crate::election::record::{NotedStandby, NotedTerm, RecordWrite, STANDBYS_MAX, SharedRecord};
 use crate::ids::Priority;
@@ -27,54 +28,20 @@ const FIRST_ENTRY_DELAY_MAX: Duration = Duration::from_millis(100);
 /// ready or has a worker while a listed standby is not or has none. Also for one that a leader in a Job's pod waits for.
 const HIGHER_ENTRY_DELAY_MAX: Duration = Duration::from_secs(1);
 
-/// How long a process has taken part.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Seniority {
-    /// It was started after the listed standbys, so its pod is the newest.
-    New,
-    /// It has held the lock, and has not tried to enter the list since.
-    FormerHolder,
-    /// It has found its name in the list, or found the list full.
-    Settled,
-    /// The list has named this very process.
-    Listed,
-    /// The same, but its pod has not been ready since it was new. If it loses its place to a ready pod, it is new again.
-    ListedUnready,
-}
-
 impl RecordLock {
-    pub(super) fn update_seniority(&mut self) {
-        let entry = self.standbys().iter().find(|standby| standby.identity == self.settings.identity);
-        if entry.is_some_and(|entry| entry.nonce == Some(self.settings.nonce)) {
-            let is_new = matches!(self.seniority, Seniority::New | Seniority::ListedUnready);
-            let is_unready = !self.link.directive.readiness.counts_as_ready();
-            self.seniority = if is_new && is_unready { Seniority::ListedUnready } else { Seniority::Listed };
-        } else if self.is_held() {
-            self.seniority = Seniority::FormerHolder;
-        } else if entry.is_some() {
-            self.seniority = self.seniority.max(Seniority::Settled);
-        } else if self.seniority == Seniority::ListedUnready {
-            let gave_way = self.standbys().iter().all(|standby| standby.readiness == Readiness::Ready);
-            self.seniority = if gave_way { Seniority::New } else { Seniority::Listed };
-        }
-    }
-
-    pub(super) fn standbys(&self) -> &[NotedStandby] {
-        self.observed.record().map_or(&[], |record| &record.note.standbys)
-    }
-
     pub(super) fn is_listed(&self) -> bool {
-        self.standbys().iter().any(|standby| standby.identity == self.settings.identity)
+        self.observed.standbys().iter().any(|standby| standby.identity == self.settings.identity)
     }
 
     /// The listed standbys that claim before this candidate. `None` if it is not listed. Its own entry may be outdated.
     pub(super) fn listed_before_me(&self) -> Option<Vec<&NotedStandby>> {
-        let my_place = self.standbys().iter().position(|standby| standby.identity == self.settings.identity)?;
+        let my_place =
+            self.observed.standbys().iter().position(|standby| standby.identity == self.settings.identity)?;
         let my_turn = (self.link.directive.readiness.turn(), my_place);
         let is_before = |(place, standby): &(usize, &NotedStandby)| {
             *place != my_place && (standby.readiness.turn(), *place) < my_turn
         };
-        Some(self.standbys().iter().enumerate().filter(is_before).map(|(_, standby)| standby).collect())
+        Some(self.observed.standbys().iter().enumerate().filter(is_before).map(|(_, standby)| standby).collect())
     }
 
     /// A write over an old record would make it count as it is, although a later claim may have been lost.
@@ -92,16 +59,14 @@ impl RecordLock {
     pub(super) fn choose_entry_time(&mut self, now: ClockReading) {
         // Readiness does not count here: a new pod is still new when it becomes ready.
         if self.with_me(|_| 0).is_none() {
-            self.seniority = self.seniority.max(Seniority::Settled);
+            self.entry.settle();
         }
         let Some(most) = self.due_entry_delay_max() else {
-            return self.enter_at = None;
+            return self.entry.cancel_write();
         };
         // A refused standby is an unfit deputy until its write succeeds. The pause after each failure limits the writes.
-        let most = if self.is_entry_refused { Duration::ZERO } else { most };
-        if self.enter_at.is_none_or(|at| at > now.boot.after(most)) {
-            self.enter_at = Some(now.boot.after(self.out.random.between(Duration::ZERO, most)));
-        }
+        let most = if self.contact.is_entry_refused() { Duration::ZERO } else { most };
+        self.entry.write_within(now.boot, most, &mut self.out.random);
     }
 
     /// `None` if this candidate has nothing to write, or must not write, or finds no place.
@@ -111,13 +76,14 @@ impl RecordLock {
 
     /// `None` if this candidate has nothing to write.
     fn entry_delay_max(&self) -> Option<Duration> {
-        let (me, line) = (self.own_entry(), self.standbys());
+        let (me, line) = (self.own_entry(), self.observed.standbys());
         let term = self.observed.record()?.term();
         let leader_priority = term.and_then(|term| term.priority);
         if let Some(entry) = line.iter().find(|standby| standby.identity == me.identity) {
             // A leader of an older version would drop the correction with each renewal. And two processes with one
             // name must not correct each other forever.
-            let is_of_twin = self.seniority >= Seniority::Listed && entry.nonce.is_some() && entry.nonce != me.nonce;
+            let is_of_twin =
+                self.entry.seniority() >= Seniority::Listed && entry.nonce.is_some() && entry.nonce != me.nonce;
             if is_of_twin || !self.link.is_standing_by() {
                 return None;
             }
@@ -131,8 +97,8 @@ impl RecordLock {
         let relieves_job = term.is_some_and(|term| term.readiness.is_of_job()) && !me.readiness.is_of_job();
         let can_work_better = me.has_worker && line.iter().any(|other| !other.has_worker);
         self.wants_to_claim().then(|| {
-            let is_back = self.seniority == Seniority::FormerHolder && self.link.not_before().is_none();
-            if self.seniority == Seniority::New || is_back {
+            let is_back = self.entry.seniority() == Seniority::FormerHolder && self.link.not_before().is_none();
+            if self.entry.seniority() == Seniority::New || is_back {
                 FIRST_ENTRY_DELAY_MAX
             } else if is_readier || relieves_job || can_work_better || others.any(|other| other < me.priority) {
                 HIGHER_ENTRY_DELAY_MAX
@@ -146,7 +112,7 @@ impl RecordLock {
     /// not change, because other candidates would take that for a renewal.
     pub(super) fn write_standbys(&mut self, now: ClockReading, record: &SharedRecord) {
         let mut note = record.note.clone();
-        if self.release_by.is_some() {
+        if self.hold.is_releasing() {
             note.standbys = self.other_standbys();
             if self.kind.is_lease() && self.awaits_claim() && !self.is_listed() {
                 // Only a new version rules a late claim out, and an API server makes none for a write that changes
@@ -163,7 +129,7 @@ impl RecordLock {
         } else {
             return;
         }
-        self.enter_at = None;
+        self.entry.cancel_write();
         self.write(now, WriteKind::UpdateStandbys, RecordWrite { note, ..self.write_over(record) });
     }
 
@@ -181,7 +147,7 @@ impl RecordLock {
     }
 
     fn other_standbys(&self) -> Vec<NotedStandby> {
-        self.standbys().iter().filter(|standby| standby.identity != self.settings.identity).cloned().collect()
+        self.observed.standbys().iter().filter(|standby| standby.identity != self.settings.identity).cloned().collect()
     }
 
     /// The list as this candidate would write it. `None` if there is no place for it.
@@ -198,7 +164,8 @@ impl RecordLock {
         let is_unchanged = |entry: &NotedStandby| {
             entry.identity == me.identity && (entry.has_worker, entry.priority) == (me.has_worker, me.priority)
         };
-        let place = self.standbys().iter().position(is_unchanged).unwrap_or_else(|| self.place_for(&me, &line));
+        let place =
+            self.observed.standbys().iter().position(is_unchanged).unwrap_or_else(|| self.place_for(&me, &line));
         line.insert(place.min(line.len()), me);
         if line.len() > STANDBYS_MAX {
             line.remove(place_to_drop(&line, turn));
@@ -208,9 +175,9 @@ impl RecordLock {
 
     /// How many of the `others` claim before `me`.
     fn place_for(&self, me: &NotedStandby, others: &[NotedStandby]) -> usize {
-        let newest = self.standbys().first().and_then(|first| first.pod_revision.as_ref());
+        let newest = self.observed.standbys().first().and_then(|first| first.pod_revision.as_ref());
         let is_new = |standby: &NotedStandby| newest.is_some() && standby.pod_revision.as_ref() == newest;
-        if me.pod_revision.is_some() && self.seniority == Seniority::New && !is_new(me) {
+        if me.pod_revision.is_some() && self.entry.seniority() == Seniority::New && !is_new(me) {
             return 0;
         }
         let rank = |standby: &NotedStandby| (is_new(standby), standby.has_worker, standby.priority);

@@ -33,12 +33,13 @@ impl RecordLock {
                     registration: self.dead_standbys.nonce_of(entry)?.0,
                 })
             };
-            self.link.notify(LockUpdate::Standbys(self.standbys().iter().filter_map(standby).collect()));
+            self.link.notify(LockUpdate::Standbys(self.observed.standbys().iter().filter_map(standby).collect()));
         }
         let Some(to) = self.link.proposed_successor() else { return };
         let has_accepted = self.noted_successor().is_some_and(|noted| noted.identity == *to && noted.has_accepted);
         // An older version cannot accept, so its place in the list must do.
-        let is_older = self.standbys().iter().any(|it| it.identity == *to && self.dead_standbys.nonce_of(it).is_none());
+        let is_older =
+            self.observed.standbys().iter().any(|it| it.identity == *to && self.dead_standbys.nonce_of(it).is_none());
         if has_accepted || is_older {
             self.link.notify(LockUpdate::SuccessorChecked(Ok(())));
         }

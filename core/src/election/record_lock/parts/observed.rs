@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::watch::SILENCE_MAX;
-use crate::election::record::{Holder, SharedRecord};
+use crate::election::record::{Holder, NotedStandby, SharedRecord};
 use crate::ids::{Identity, Revision, Server};
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant, WallTime};
@@ -15,7 +15,7 @@ const DELETED_HOLDS_MAX: usize = 4;
 
 /// What is known about the record.
 #[derive(Clone, Debug)]
-pub(super) struct ObservedRecord {
+pub struct ObservedRecord {
     /// The version of the store at which the record was like this. `None`: nothing is known.
     at: Option<Revision>,
     record: Option<SharedRecord>,
@@ -56,7 +56,7 @@ impl DeletedHold {
 
 /// How something was learned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub enum Source {
     /// By a watch, which misses no change.
     Watch,
     /// By the answer to a request: there may have been changes in between.
@@ -66,7 +66,7 @@ pub(super) enum Source {
 }
 
 impl ObservedRecord {
-    pub(super) const fn unknown(ttl: Duration) -> Self {
+    pub const fn unknown(ttl: Duration) -> Self {
         Self {
             at: None,
             record: None,
@@ -80,7 +80,7 @@ impl ObservedRecord {
     }
 
     /// Stores which server answered a read. Returns whether another one answered before.
-    pub(super) fn update_server(&mut self, now: Instant, server: Server) -> bool {
+    pub fn update_server(&mut self, now: Instant, server: Server) -> bool {
         let before = self.server;
         if before.is_some_and(|(known, _)| known == server) {
             return false;
@@ -92,31 +92,31 @@ impl ObservedRecord {
         before.is_some()
     }
 
-    pub(super) const fn has_server(&self) -> bool {
+    pub const fn has_server(&self) -> bool {
         self.server.is_some()
     }
 
-    pub(super) fn server(&self) -> Server {
+    pub fn server(&self) -> Server {
         self.server.map_or(Server::ONLY, |(server, _)| server)
     }
 
     /// Whether writes after this record may have been lost.
-    pub(super) fn is_old(&self) -> bool {
+    pub fn is_old(&self) -> bool {
         let server = self.server();
         let written_on = self.record.as_ref().map_or(server.of_new_record(), |record| record.written_on);
         (written_on != server || self.restored_at().is_some()) && !Protection::NoOldRecords.is_off()
     }
 
-    pub(super) fn note_restore(&mut self, now: Instant, record: &SharedRecord) {
+    pub fn note_restore(&mut self, now: Instant, record: &SharedRecord) {
         self.restored = Some((record.clone(), now));
     }
 
     /// When the record was found restored, unless it was written since.
-    pub(super) fn restored_at(&self) -> Option<Instant> {
+    pub fn restored_at(&self) -> Option<Instant> {
         self.restored.as_ref().map(|(_, noticed)| *noticed)
     }
 
-    pub(super) fn note_gone(&mut self, now: Instant, holder: Holder) {
+    pub fn note_gone(&mut self, now: Instant, holder: Holder) {
         if self.gone.as_ref().is_none_or(|(known, _)| *known != holder) {
             self.gone = Some((holder, now));
         }
@@ -124,7 +124,7 @@ impl ObservedRecord {
 
     /// Stores the state of the record at this version, unless a newer one is known. Returns whether it was stored.
     /// `was_last_holder`: if the record was deleted, this process held it then, so there is nobody to wait for.
-    pub(super) fn update(
+    pub fn update(
         &mut self,
         now: ClockReading,
         at: Revision,
@@ -172,17 +172,17 @@ impl ObservedRecord {
     }
 
     /// The holder of a deleted record for which this candidate waits, and how long that takes in all.
-    pub(super) fn wait_after_deletion(&self, now: Instant) -> Option<(Option<Identity>, Duration)> {
+    pub fn wait_after_deletion(&self, now: Instant) -> Option<(Option<Identity>, Duration)> {
         let hold = self.deleted_holds.first().filter(|hold| now < hold.until)?;
         Some((hold.holder.as_ref().map(Holder::identity), hold.until.since(hold.noticed)))
     }
 
-    pub(super) fn end_of_wait_after_deletion(&self) -> Option<Instant> {
+    pub fn end_of_wait_after_deletion(&self) -> Option<Instant> {
         self.deleted_holds.first().map(|hold| hold.until)
     }
 
     /// How long an old record counts as held, from the first answer of its new server or from its restore.
-    pub(super) fn wait_for_old_record(&self) -> Duration {
+    pub fn wait_for_old_record(&self) -> Duration {
         let named = self.record.iter().flat_map(|it| [it.duration(), it.note.lease_change.map(|it| it.longest)]);
         named.flatten().fold(self.ttl, Duration::max).min(LEASE_TTL_MAX)
     }
@@ -201,33 +201,37 @@ impl ObservedRecord {
     }
 
     /// After a restore of the store: accepts a lower version than the last one.
-    pub(super) const fn forget(&mut self) {
+    pub const fn forget(&mut self) {
         self.at = None;
     }
 
-    pub(super) const fn is_known(&self) -> bool {
+    pub const fn is_known(&self) -> bool {
         self.at.is_some()
     }
 
-    pub(super) const fn at(&self) -> Option<Revision> {
+    pub const fn at(&self) -> Option<Revision> {
         self.at
     }
 
-    pub(super) const fn record(&self) -> Option<&SharedRecord> {
+    pub const fn record(&self) -> Option<&SharedRecord> {
         self.record.as_ref()
     }
 
-    pub(super) const fn since(&self) -> Instant {
+    pub fn standbys(&self) -> &[NotedStandby] {
+        self.record.as_ref().map_or(&[], |record| &record.note.standbys)
+    }
+
+    pub const fn since(&self) -> Instant {
         self.since
     }
 
-    pub(super) fn holder(&self) -> Option<&Holder> {
+    pub fn holder(&self) -> Option<&Holder> {
         self.record.as_ref().and_then(SharedRecord::holder)
     }
 
     /// When the lock is free, if the record does not change until then. `None` while nothing is known. The times in the
     /// record are not used, because clocks differ.
-    pub(super) fn free_from(&self) -> Option<Instant> {
+    pub fn free_from(&self) -> Option<Instant> {
         self.at?;
         let expires = match self.server {
             Some((_, first_answer)) if self.is_old() => {

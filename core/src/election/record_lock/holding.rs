@@ -1,26 +1,28 @@
-//! Holding the lock: the right to lead that a write gives, renewing, and releasing.
+//! The writes that acquire, renew and release the lock, and what their success means.
 
 use std::time::Duration;
 
+use super::RecordLock;
 use super::dead_standbys::remove_unresponsive;
-use super::{RecordLock, WonClaim, WriteKind};
-use crate::election::contract::RightToLead;
+use super::parts::WriteKind;
 use crate::election::notice::{ClaimResult, Notice};
 use crate::election::reason::Reason;
 use crate::election::record::{NotedTerm, RecordKind, RecordNote, RecordSpec, RecordWrite, SharedRecord};
 use crate::ids::{Revision, Term};
 use crate::protections::Protection;
-use crate::time::{ClockReading, Until, WallTime};
+use crate::time::ClockReading;
 
-/// The precision of the times in the record, in nanoseconds.
-const MICROSECOND: i64 = 1_000;
+/// How long a process that ends may take to remove itself from the list of standbys. If it stays listed, the next
+/// failover takes a moment longer.
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl RecordLock {
     /// Whether this process holds the lock, as far as is known. An old record cannot tell.
     pub(super) fn is_held(&self) -> bool {
         let names_me = self.observed.holder() == Some(&self.me);
         if self.observed.is_old() {
-            return (self.has_term() && self.won.is_some()) || (names_me && Protection::OwnOldRecordCounts.is_off());
+            return (self.has_term() && self.hold.claim().is_some())
+                || (names_me && Protection::OwnOldRecordCounts.is_off());
         }
         // The name alone is not enough: an operator may have written it over that of a leader.
         // Neither is the note of an earlier term, which client-go leaves as it is.
@@ -30,13 +32,6 @@ impl RecordLock {
                 .is_some_and(|term| term.acquired.zip(record.spec.acquired).is_none_or(|(noted, at)| noted == at))
         });
         names_me && (has_noted_term || self.shows_own_claim() || Protection::OwnNameCounts.is_off())
-    }
-
-    /// The time to put into a write. It is different in every write of this process.
-    pub(super) fn next_timestamp(&mut self, now: ClockReading) -> WallTime {
-        let next = now.wall.unix_nanos().max(self.last_timestamp.after(self.kind.timestamp_step()).unix_nanos());
-        self.last_timestamp = WallTime::from_unix_nanos(next - next.rem_euclid(MICROSECOND));
-        self.last_timestamp
     }
 
     /// A write that replaces this version of the record, and changes nothing yet.
@@ -50,7 +45,7 @@ impl RecordLock {
         let mut write = self.write_over(record);
         write.spec.holder = Some(self.me.clone());
         write.spec.duration = Some(duration);
-        write.spec.renewed = Some(self.next_timestamp(now));
+        write.spec.renewed = Some(self.writes.next_timestamp(now.wall, self.kind.timestamp_step()));
         write.note.lease_change = self.lease_change(now, record, duration);
         self.write_successor(&mut write.note);
         write
@@ -59,7 +54,7 @@ impl RecordLock {
     /// The term with this token, as a record with this spec notes it. Answers of an earlier process may be valid for
     /// longer than the answers of this one.
     pub(super) fn noted_term(&self, now: ClockReading, token: Revision, spec: &RecordSpec) -> NotedTerm {
-        let validity = self.settings.timings.answer_validity().max(self.inherited_answers_until.since(now.boot));
+        let validity = self.settings.timings.answer_validity().max(self.inheritance.answers_until().since(now.boot));
         let answer_validity = (self.kind == RecordKind::Plain).then_some(validity);
         NotedTerm {
             acquired: spec.acquired,
@@ -89,7 +84,7 @@ impl RecordLock {
 
     pub(super) fn renew(&mut self, now: ClockReading, record: &SharedRecord) {
         let mut write = self.write_as_holder(now, record);
-        if let Some(won) = self.won.filter(|_| self.observed.is_old()) {
+        if let Some(won) = self.hold.claim().filter(|_| self.observed.is_old()) {
             // The claim may have been lost.
             write.spec.acquired = won.acquired;
             write.note.term = Some(self.noted_term(now, won.token, &write.spec));
@@ -99,7 +94,7 @@ impl RecordLock {
             (term.priority, term.address) = (Some(self.settings.priority), self.settings.address.clone());
             (term.readiness, term.knows_workers) = (self.link.directive.readiness, true);
             (term.acquired, term.lease) = (write.spec.acquired, write.spec.duration);
-        } else if let Some(won) = self.won {
+        } else if let Some(won) = self.hold.claim() {
             // Somebody has removed it. Without it, an emptied holder would count as a release.
             write.note.term = Some(self.noted_term(now, won.token, &write.spec));
         }
@@ -109,29 +104,13 @@ impl RecordLock {
     }
 
     pub(super) fn write_release(&mut self, now: ClockReading, record: &SharedRecord) {
-        let timestamp = Some(self.next_timestamp(now));
+        let timestamp = Some(self.writes.next_timestamp(now.wall, self.kind.timestamp_step()));
         let duration = self.kind.released_duration(record.duration());
         let spec =
             RecordSpec { holder: None, duration, acquired: timestamp, renewed: timestamp, ..record.spec.clone() };
-        if let Some(won) = &mut self.won {
-            won.released_on.get_or_insert(self.observed.server());
-        }
+        self.hold.on_release_sent(self.observed.server());
         let note = RecordNote { successor: self.successor_to_write(), ..record.note.clone() };
         self.write(now, WriteKind::Release, RecordWrite { spec, note, ..self.write_over(record) });
-    }
-
-    /// A write that was sent at `sent` made this process the holder. Sets until when it may lead, and when to renew.
-    pub(super) fn note_renewal(&mut self, sent: ClockReading) {
-        self.renewed = Some(sent);
-        self.right = Some(self.right_of(sent));
-        self.renew_at = sent.boot.after(self.held_timings.keepalive_interval());
-    }
-
-    fn right_of(&self, sent: ClockReading) -> RightToLead {
-        let timings = &self.held_timings;
-        let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { timings.safety_margin() };
-        let until = Until::from_renewal(sent, timings.lease_ttl(), margin).earlier(timings.stop_time());
-        RightToLead { until, reconnect_by: None, promised: None }
     }
 
     /// A claim has succeeded: this candidate holds the lock, with a new term.
@@ -146,8 +125,7 @@ impl RecordLock {
         // A standby may have written a later version since the claim.
         let written = record.term().map_or(record.version, |term| term.token);
         let token = if claim.begins_term { written } else { claim.version };
-        self.won = Some(WonClaim { token, acquired: record.spec.acquired, released_on: None });
-        self.note_renewal(sent);
+        self.hold.on_acquired(sent, token, record.spec.acquired);
         self.link.end_cool_down();
         self.lead_if_wanted(now);
     }
@@ -155,14 +133,12 @@ impl RecordLock {
     /// Makes this candidate the leader, unless leadership does not want that any more or the answer came too late. Then
     /// a later turn claims the lock again or releases it.
     fn lead_if_wanted(&mut self, now: ClockReading) {
-        let (Some(won), Some(right)) = (self.won, self.right) else { return };
-        if !self.link.is_standing_by() || !self.may_lead() || right.end().passed(now) {
+        let (Some(won), Some(right)) = (self.hold.claim(), self.hold.right_at(now)) else { return };
+        if !self.link.is_standing_by() || !self.may_lead() {
             return;
         }
-        if let Some(free_from) =
-            self.free_from_before_claim.filter(|at| self.ineligible_at.is_none_or(|gated| *at > gated))
-        {
-            self.out.report(Notice::TookOver(now.boot.since(free_from)));
+        if let Some(time) = self.campaign.takeover_time(now.boot) {
+            self.out.report(Notice::TookOver(time));
         }
         self.link.win(Term { epoch: self.settings.epoch, token: won.token }, right, Reason::Claimed);
     }
@@ -172,9 +148,9 @@ impl RecordLock {
             return;
         }
         self.out.report(Notice::Renewed(now.boot.since(sent.boot)));
-        self.note_renewal(sent);
+        self.hold.on_renewed(sent);
         if self.link.is_in_jeopardy()
-            && let Some(right) = self.right.filter(|right| !right.end().passed(now))
+            && let Some(right) = self.hold.right_at(now)
         {
             self.link.regain(right);
         }
@@ -197,7 +173,7 @@ impl RecordLock {
 
     /// Whether the record shows the claim that gave this candidate the lock.
     pub(super) fn shows_own_claim(&self) -> bool {
-        let Some((record, won)) = self.observed.record().zip(self.won) else { return false };
+        let Some((record, won)) = self.observed.record().zip(self.hold.claim()) else { return false };
         record.spec.holder.as_ref() == Some(&self.me) && record.spec.acquired == won.acquired
     }
 
@@ -205,41 +181,38 @@ impl RecordLock {
     pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
         let last_release_time = self.settings.timings.last_release_time();
         let patience = match leave {
-            true if self.is_recovering() => self.inherited_answers_until.since(now.boot) + last_release_time,
-            true if !self.is_held() && !self.awaits_claim() => super::LEAVE_TIMEOUT,
+            true if self.is_recovering() => self.inheritance.answers_until().since(now.boot) + last_release_time,
+            true if !self.is_held() && !self.awaits_claim() => LEAVE_TIMEOUT,
             true => last_release_time,
             false => self.lease_ttl(),
         };
-        self.release_by = Some(now.boot.after(patience));
+        self.hold.begin_release(now.boot.after(patience));
         // A pause could last longer than the release may take.
-        self.pause_until = now.boot;
+        self.contact.pause_until(now.boot);
         self.check_old_record(now);
         self.finish_release_if_done();
-    }
-
-    fn is_claiming(&self) -> bool {
-        self.writing.as_ref().is_some_and(|writing| writing.write_kind == WriteKind::Acquire)
     }
 
     /// A claim that is under way may still succeed. So may one that has timed out, which matters to a process that ends
     /// and would leave a deputy's long lease behind.
     pub(super) fn awaits_claim(&self) -> bool {
         let waits_longer = self.link.is_leaving() && self.settings.timings.promise().is_some();
-        let may_arrive = self.observed.record().is_some_and(|record| Some(record.version) == self.lost_claim);
-        self.is_claiming() || (waits_longer && may_arrive)
+        let may_arrive = self.observed.record().is_some_and(|record| self.writes.has_claim_in_doubt(record));
+        self.writes.in_flight().is_some_and(|writing| writing.kind == WriteKind::Acquire)
+            || (waits_longer && may_arrive)
     }
 
     pub(super) fn finish_release_if_done(&mut self) {
         let has_place = self.link.is_leaving() && self.is_listed() && self.may_change_standbys();
-        let is_done =
-            self.is_barred || (!self.is_held() && !self.awaits_claim() && !self.is_recovering() && !has_place);
-        if self.release_by.is_some() && is_done {
+        let is_done = self.history.is_barred()
+            || (!self.is_held() && !self.awaits_claim() && !self.is_recovering() && !has_place);
+        if self.hold.is_releasing() && is_done {
             self.finish_release(!self.observed.is_old());
         }
     }
 
     pub(in crate::election) fn advance_release(&mut self, now: ClockReading) {
-        if self.release_by.is_some_and(|by| now.boot >= by) {
+        if self.hold.release_by().is_some_and(|by| now.boot >= by) {
             self.finish_release(false);
         }
     }
@@ -248,9 +221,7 @@ impl RecordLock {
         if self.has_term() || (!confirmed && (self.is_held() || self.awaits_claim() || self.is_recovering())) {
             self.out.report(Notice::Released { confirmed });
         }
-        self.release_by = None;
-        self.won = None;
-        self.right = None;
+        self.hold.finish_release();
         self.link.report_released();
     }
 }

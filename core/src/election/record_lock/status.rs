@@ -1,74 +1,12 @@
-//! Whether the store answers, and what this candidate can report about the election.
-
-use std::time::Duration;
+//! What this candidate can report about the election.
 
 use super::RecordLock;
 use crate::election::not_leading::NotLeading;
-use crate::election::notice::Notice;
-use crate::election::record::{RecordError, RecordErrorKind};
 use crate::election::view::{CandidateView, KnownLeader, StoreContact};
 use crate::ids::{Address, Revision, Term};
-use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
 
 impl RecordLock {
-    pub(super) fn note_answer(&mut self, now: ClockReading) {
-        self.answered_at = Some(now.boot);
-        self.failing_since = None;
-        self.refusal = None;
-        self.is_entry_refused = false;
-        self.backoff.reset();
-    }
-
-    /// The watch has reported a change. So the store can be reached, but it may still refuse requests.
-    pub(super) fn note_report(&mut self, now: ClockReading) {
-        self.answered_at = Some(now.boot);
-        self.failing_since.take_if(|_| self.refusal.is_none());
-    }
-
-    /// The longest `Retry-After` that is obeyed. A renewal or a release must be repeated while it is still of use. No
-    /// candidate needs to send less often than a leader renews.
-    fn retry_after_max(&self, now: ClockReading) -> Duration {
-        if Protection::NoRetryLimit.is_off() {
-            return Duration::MAX;
-        }
-        let interval = self.settings.timings.keepalive_interval();
-        let end =
-            self.release_by.or(self.limited_right().map(|right| right.end().boot())).filter(|end| now.boot < *end);
-        end.map_or(interval, |end| interval.min(end.since(now.boot) / 2))
-    }
-
-    /// A request failed. There is a pause before the next one, however fast the store answers.
-    pub(super) fn on_failed(&mut self, now: ClockReading, error: RecordError) {
-        let asked = error.retry_after.unwrap_or_default().min(self.retry_after_max(now));
-        let wait = self.backoff.next_random(&mut self.out.random).max(asked);
-        self.pause_until = now.boot.after(wait);
-        self.failing_since.get_or_insert(now.boot);
-        if error.kind == RecordErrorKind::Refused {
-            self.refusal = Some(error.message.clone());
-        }
-        // The adapter of the API server reports its failures itself, with more detail.
-        if !self.kind.is_lease() {
-            self.failure = Some(error.message.clone());
-            self.out.report(Notice::RecordFailed(error));
-        }
-    }
-
-    pub(super) fn advance_contact(&mut self, now: ClockReading) {
-        let is_silent = self.failing_since.is_some_and(|since| now.boot >= since.after(self.attempt_timeout()));
-        match (self.is_silent, is_silent) {
-            (false, true) => self.out.report(Notice::StoreSilent),
-            (true, false) => self.out.report(Notice::StoreBack),
-            (false, false) | (true, true) => {}
-        }
-        self.is_silent = is_silent;
-    }
-
-    pub(super) fn contact_deadline(&self) -> Option<Instant> {
-        let failing = self.failing_since.filter(|_| !self.is_silent)?;
-        Some(failing.after(self.attempt_timeout()))
-    }
-
     /// When the leader becomes unknown, unless the record changes.
     pub(in crate::election) fn leader_expires_at(&self) -> Option<Instant> {
         self.observed.holder()?;
@@ -93,20 +31,16 @@ impl RecordLock {
     }
 
     pub(in crate::election) const fn answered_at(&self) -> Option<Instant> {
-        self.answered_at
+        self.contact.answered_at()
     }
 
     pub(in crate::election) const fn contact(&self) -> StoreContact {
-        match (self.is_silent, self.answered_at) {
-            (true, _) => StoreContact::Unreachable,
-            (false, None) => StoreContact::Connecting,
-            (false, Some(_)) => StoreContact::Connected,
-        }
+        self.contact.state()
     }
 
     /// Why no candidate can lead with this record, or why this one must not with this store.
     pub(in crate::election) fn obstacle(&self) -> Option<NotLeading> {
-        if self.is_barred {
+        if self.history.is_barred() {
             Some(NotLeading::StoreReset)
         } else if self.is_coordinated() {
             Some(NotLeading::Coordinated)
@@ -121,12 +55,8 @@ impl RecordLock {
 
     /// Why a candidate that wants to lead does not.
     pub(in crate::election) fn why_not_leading(&self, now: ClockReading) -> NotLeading {
-        match (self.refusal.clone(), self.kind.is_lease()) {
-            (Some(refusal), true) => return NotLeading::ApiServerRefuses(refusal),
-            (Some(refusal), false) => return NotLeading::StoreRefuses(refusal),
-            (None, true) if self.is_silent => return NotLeading::ApiServerUnreachable,
-            (None, false) if self.is_silent => return NotLeading::StoreUnreachable(self.failure.clone()),
-            (None, _) => {}
+        if let Some(fault) = self.contact.why_not_leading(self.kind) {
+            return fault;
         }
         if self.link.is_starting() || self.is_recovering() {
             return NotLeading::Starting;

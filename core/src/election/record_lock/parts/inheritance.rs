@@ -1,0 +1,84 @@
+//! What an earlier process of this candidate has left in the store, according to the state that it saved.
+
+use crate::election::notice::Notice;
+use crate::election::outbox::Outbox;
+use crate::election::record::SharedRecord;
+use crate::election::settings::{Held, Memory, Recovery};
+use crate::time::Instant;
+
+#[derive(Clone, Debug)]
+pub struct Inheritance {
+    state: State,
+    /// When the last 200 response of the earlier process expires.
+    answers_until: Instant,
+}
+
+#[derive(Clone, Debug)]
+enum State {
+    Nothing,
+    /// This process will lead the earlier term.
+    Resume(Memory),
+    /// This process will release the lock when the earlier responses have expired.
+    Release(Memory),
+    /// The record does not show the earlier claim, but the store may still carry it out.
+    PendingClaim(Memory),
+}
+
+impl Inheritance {
+    pub fn new(now: Instant, recovery: &Recovery) -> Self {
+        let state = match recovery.clone() {
+            Recovery::Nothing => State::Nothing,
+            Recovery::Resume(memory) => State::Resume(memory),
+            Recovery::Release { memory, .. } => State::Release(memory),
+        };
+        Self { state, answers_until: recovery.answers_until(now) }
+    }
+
+    /// The term must not be resumed after all, or the pending claim may have succeeded.
+    pub fn decide_to_release(&mut self) {
+        if let State::Resume(memory) | State::PendingClaim(memory) = &self.state {
+            self.state = State::Release(memory.clone());
+        }
+    }
+
+    /// This process holds the lock, so nothing of the earlier one is left or can still arrive.
+    pub fn on_lock_held(&mut self) {
+        self.state = State::Nothing;
+    }
+
+    /// The earlier lock can be neither resumed nor released. `is_shown`: the record still shows it. `record` is the
+    /// current record, if it can be trusted.
+    pub fn abandon(&mut self, is_shown: bool, record: Option<&SharedRecord>, out: &mut Outbox) {
+        match std::mem::replace(&mut self.state, State::Nothing) {
+            State::Resume(Memory { term, .. }) => out.report(Notice::NotResumed { term }),
+            State::Release(_) if is_shown => out.report(Notice::Released { confirmed: false }),
+            State::Release(claim) if record.is_some_and(|record| may_succeed(&claim, record)) => {
+                self.state = State::PendingClaim(claim);
+            }
+            State::Release(_) | State::PendingClaim(_) | State::Nothing => {}
+        }
+    }
+
+    /// The saved state of a lock that must still be resumed or released.
+    pub const fn lock(&self) -> Option<&Memory> {
+        if let State::Resume(memory) | State::Release(memory) = &self.state { Some(memory) } else { None }
+    }
+
+    pub const fn term_to_resume(&self) -> Option<&Memory> {
+        if let State::Resume(memory) = &self.state { Some(memory) } else { None }
+    }
+
+    pub const fn pending_claim(&self) -> Option<&Memory> {
+        if let State::PendingClaim(memory) = &self.state { Some(memory) } else { None }
+    }
+
+    pub const fn answers_until(&self) -> Instant {
+        self.answers_until
+    }
+}
+
+/// Whether the record may still have the version that a saved claim replaces. Its token is at least that version.
+fn may_succeed(claim: &Memory, record: &SharedRecord) -> bool {
+    let Held::Record { uid, .. } = &claim.held else { return false };
+    claim.is_for_release && record.uid == *uid && record.version <= claim.term.token
+}
