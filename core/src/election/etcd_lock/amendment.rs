@@ -29,7 +29,7 @@ impl EtcdLock {
         let has_changed = key.readiness() != readiness || key.has_worker() != has_worker;
         let outdated = key.record.as_ref().filter(|_| has_changed || accepts)?;
         // A key with another nonce belongs to a process that has taken over this lease.
-        let lease = self.held_lease().filter(|_| outdated.nonce == Some(self.settings.nonce))?.id;
+        let lease = self.held_lease().filter(|_| outdated.nonce == Some(self.settings.nonce))?.id();
         let leading_since = outdated.leading_since.filter(|_| leads);
         let invited = Some(key.is_invited() && !accepts);
         let record = CandidateRecord { leading_since, readiness, has_worker, invited, ..outdated.clone() };
@@ -37,7 +37,7 @@ impl EtcdLock {
     }
 
     pub(super) fn on_amended(&mut self, lease: LeaseId, key: Option<CandidateKey>) {
-        if self.held_lease().is_none_or(|held| held.id != lease) || self.place().is_none() {
+        if self.held_lease().is_none_or(|held| held.id() != lease) || self.place().is_none() {
             return;
         }
         self.on_own_key_returned(key);

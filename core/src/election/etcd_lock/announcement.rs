@@ -65,7 +65,7 @@ impl EtcdLock {
                 }
             }
             AnnouncementState::Writing { .. } => {
-                if let Some((lease, version)) = self.held_lease().map(|lease| (lease.id, lease.version_of(token))) {
+                if let Some((lease, version)) = self.held_lease().map(|lease| (lease.id(), lease.version_of(token))) {
                     self.request(now, Call::Announce { lease, token, version });
                 }
             }

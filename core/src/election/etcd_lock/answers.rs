@@ -194,10 +194,8 @@ impl EtcdLock {
                 return false;
             }
         }
-        if self.has_no_recent_answer(now)
-            && let Some(lease) = self.held_lease_mut()
-        {
-            lease.renew_by(now.boot);
+        if self.has_no_recent_answer(now) {
+            self.renew_by(now.boot);
         }
         self.contact.note_answer(now.boot);
         match floor {

@@ -16,7 +16,7 @@ impl EtcdLock {
         let LockStatus::Holding(term) = self.link.status else { return None };
         let is_released = matches!(self.link.directive.task, LockTask::Release { .. });
         let lease = self.held_lease().filter(|_| self.settings.peer().is_some() && !is_released)?;
-        Some((term.token, lease.id))
+        Some((term.token, lease.id()))
     }
 
     /// Whether a write that names a deputy could succeed.

@@ -58,7 +58,7 @@ impl EtcdLock {
     pub(super) fn advance_campaign(&mut self, now: ClockReading) {
         self.resolve_idle_lock(now);
         if self.claim_at().is_some_and(|at| now.boot >= at) && !self.pending.is_pending(Operation::Claim) {
-            let lease = self.held_lease().expect("only a holder of a lease may claim").id;
+            let lease = self.held_lease().expect("only a holder of a lease may claim").id();
             let (record, guard) = (self.record(now, Some(now.wall)), self.claim_guard());
             self.request(now, Call::Claim { lease, record, guard });
         } else if self.observed_lock.free_since().is_some() && self.campaign.claim_delay.is_none() {
@@ -83,7 +83,7 @@ impl EtcdLock {
             && self.place().is_some()
             && self.lease_in_doubt().is_none()
             && !self.has_lease_of_a_term()
-            && self.held_lease().is_some_and(|lease| lease.last_keep_alive.is_some());
+            && self.held_lease().is_some_and(|lease| lease.keep_alives.last().is_some());
         let free_since = self.claimable_since().filter(|_| may)?;
         let me = &self.settings.identity;
         if self.successor.is(me) {
@@ -116,7 +116,7 @@ impl EtcdLock {
         won: bool,
         lock: LockKey,
     ) {
-        let holds = lock.lease == Some(lease) && self.held_lease().is_some_and(|held| held.id == lease);
+        let holds = lock.lease == Some(lease) && self.held_lease().is_some_and(|held| held.id() == lease);
         self.report(Notice::ClaimAnswered(match (won, holds) {
             (true, _) => ClaimResult::Won,
             (false, true) => ClaimResult::HeldAlready,
@@ -138,15 +138,13 @@ impl EtcdLock {
             }
         }
         // The next confirmed renewal decides, because it reads the key.
-        if let Some(lease) = self.held_lease_mut() {
-            lease.renew_by(now.boot);
-        }
+        self.renew_by(now.boot);
     }
 
     /// Counts the keep-alive before the claim as confirmed, if its answer arrived before the claim was sent and no new
     /// etcd leader was elected in between.
     pub(super) fn confirm_by_claim(&mut self, claim: &SentRequest, header: Header) {
-        let keep_alive = self.held_lease().and_then(|lease| lease.keep_alive_answered_by(claim.at.boot));
+        let keep_alive = self.held_lease().and_then(|lease| lease.keep_alives.answered_by(claim.at.boot));
         if let Some(keep_alive) = keep_alive.filter(|it| it.has_raft_term(header.raft_term) && self.counts(*it)) {
             self.extend_until(keep_alive);
         }
@@ -166,10 +164,8 @@ impl EtcdLock {
         self.pending.give_up(Operation::Claim);
         self.campaign.idle_since = None;
         let right = self.held_lease().and_then(Lease::right).expect("only a confirmed renewal makes a leader");
-        if self.settings.peer().is_some()
-            && let Some(lease) = self.held_lease_mut()
-        {
-            lease.usage = LeaseUse::Spent;
+        if self.settings.peer().is_some() {
+            self.change_lease(Lease::on_led_with_deputy);
         }
         self.link.win(term, right, reason);
     }
@@ -179,11 +175,11 @@ impl EtcdLock {
     /// a delete in flight does not count, because etcd may apply the delete at any time.
     pub(super) fn adoptable_lock(&self) -> Option<&LockKey> {
         let lease = self.held_lease()?;
-        let lock = self.observed_lock.attached_to(lease.id)?;
+        let lock = self.observed_lock.attached_to(lease.id())?;
         if self.pending.is_pending(Operation::DeleteLock) || !self.is_own_place(lock) || self.is_kept_out() {
             return None;
         }
-        if self.follows_a_deleted_lock(lock) || lease.usage == LeaseUse::Spent {
+        if self.follows_a_deleted_lock(lock) || lease.usage() == LeaseUse::Spent {
             return None;
         }
         let staying_away = self.link.not_before().is_some() && !self.pending.is_pending(Operation::Claim);
@@ -204,9 +200,7 @@ impl EtcdLock {
         } else if self.campaign.idle_since.is_none() && !self.contact.is_unreachable() {
             self.campaign.idle_since = Some(now.boot);
             let delay = if self.pending.is_pending(Operation::Claim) { CLAIM_ANSWER_TIMEOUT } else { Duration::ZERO };
-            if let Some(lease) = self.held_lease_mut() {
-                lease.renew_by(now.boot.after(delay));
-            }
+            self.renew_by(now.boot.after(delay));
         }
     }
 
@@ -229,7 +223,7 @@ impl EtcdLock {
         if self.link.is_standing_by()
             && self.adoptable_lock().is_none()
             && !self.must_keep_keys()
-            && let Some(lease) = self.held_lease().map(|lease| lease.id)
+            && let Some(lease) = self.held_lease().map(Lease::id)
             && let Some(lock) = self.observed_lock.attached_to(lease)
         {
             if self.is_own_second_key(lock) {

@@ -1,7 +1,7 @@
 //! Ends the lease: it is lost, left to expire, or revoked.
 
 use super::EtcdLock;
-use super::lease::{KeepAliveStream, Lease, LeaseState};
+use super::lease::{KeepAliveStream, LeaseState};
 use super::resume::Recovering;
 use crate::election::etcd::{Call, Operation};
 use crate::election::reason::Reason;
@@ -12,7 +12,7 @@ impl EtcdLock {
     /// A request has failed because this lease does not exist.
     pub(super) fn on_lease_missing(&mut self, missing: LeaseId) {
         self.on_next_lease_missing(missing);
-        if self.held_lease().is_some_and(|lease| lease.id == missing) {
+        if self.held_lease().is_some_and(|lease| lease.id() == missing) {
             self.lose_lease();
         }
     }
@@ -35,7 +35,7 @@ impl EtcdLock {
 
     /// Forgets the lease and everything attached to it. Returns its streams, which the caller must close.
     fn forget_lease(&mut self) -> Vec<KeepAliveStream> {
-        let streams = self.held_lease().map(Lease::streams).unwrap_or_default();
+        let streams = self.held_lease().map(|lease| lease.renewals.streams()).unwrap_or_default();
         self.lease = LeaseState::None;
         self.own_key.forget_lease();
         self.campaign.end_idle_time();
@@ -63,7 +63,7 @@ impl EtcdLock {
         let id = match &self.lease {
             LeaseState::None => return,
             LeaseState::Granting(id, _) | LeaseState::Revoking(id) => *id,
-            LeaseState::Held(lease) => lease.id,
+            LeaseState::Held(lease) => lease.id(),
         };
         if let Some((lease, endpoint)) = self.give_up_move().zip(self.endpoints.preferred()) {
             self.revoke_once(now, endpoint, lease);

@@ -8,11 +8,9 @@
 //! The new lease is granted after the last keep-alive that counted, and is no shorter than the old one. So it lasts
 //! beyond `until`.
 
-use std::time::Duration;
-
 use super::EtcdLock;
 use super::announcement::AnnouncementState;
-use super::lease::{AnsweredKeepAlive, Lease, LeaseUse, NextLease};
+use super::lease::{AnsweredKeepAlive, Lease, LeaseUse, MoveStep};
 use super::observed_state::Ahead;
 use crate::election::etcd::{Call, CandidateKey, Header, LockKey, MovedKeys, Operation};
 use crate::election::notice::Notice;
@@ -57,7 +55,7 @@ impl EtcdLock {
 
     /// Whether this keep-alive may extend `until`, once it is confirmed.
     pub(super) fn counts(&self, keep_alive: AnsweredKeepAlive) -> bool {
-        let is_of_its_time = |lease: &Lease| lease.granted_in == Some(keep_alive.raft_term) && lease.next.is_none();
+        let is_of_its_time = |lease: &Lease| lease.granted_in() == Some(keep_alive.raft_term) && lease.next().is_none();
         let is_in_time = self.held_lease().is_some_and(is_of_its_time) || ignores_raft_terms();
         is_in_time && self.lease_use() != Some(LeaseUse::Waiting)
     }
@@ -71,48 +69,41 @@ impl EtcdLock {
 
     /// Whether a new lease is on its way, or has not got the keys yet.
     pub(super) fn is_moving(&self) -> bool {
-        self.held_lease().is_some_and(|lease| lease.next.is_some())
+        self.held_lease().is_some_and(|lease| lease.next().is_some())
     }
 
     /// The lease to which a transaction with an unknown result may have moved the keys.
     pub(super) fn lease_in_doubt(&self) -> Option<LeaseId> {
-        match self.held_lease()?.next? {
-            NextLease::Attaching { id, .. } => Some(id),
-            NextLease::Granting { .. } | NextLease::Granted { .. } => None,
-        }
+        self.held_lease()?.next_in_doubt()
     }
 
     pub(super) fn advance_move(&mut self, now: ClockReading) {
         let Some(lease) = self.held_lease() else { return };
-        let (from, next, last_keep_alive) = (lease.id, lease.next, lease.last_keep_alive);
+        let (from, next, last_keep_alive) = (lease.id(), lease.next(), lease.keep_alives.last());
         let usage = if self.leads_with_lock() { LeaseUse::Leading } else { self.use_of_standby() };
-        let is_outdated = (lease.granted_in != self.raft_term() && !ignores_raft_terms()) || lease.usage < usage;
+        let is_outdated = (lease.granted_in() != self.raft_term() && !ignores_raft_terms()) || lease.usage() < usage;
         let wanted_in = self.raft_term().filter(|_| is_outdated && (self.leads_with_lock() || self.is_next_to_lead()));
-        match (next, wanted_in) {
-            (None, None) | (Some(NextLease::Attaching { .. }), _) => {}
+        match (next.map(|next| next.step), wanted_in) {
+            (None, None) | (Some(MoveStep::Attaching { .. }), _) => {}
             (None, Some(granted_in)) => {
                 // An inherited lease can be longer than this process would make it.
                 let wanted =
                     if usage == LeaseUse::Waiting { self.standby_timings().lease_ttl() } else { self.lease_ttl() };
                 let Some(ttl) = last_keep_alive.map(|keep_alive| keep_alive.ttl.max(wanted)) else { return };
-                if let Some(lease) = self.held_lease_mut() {
-                    (lease.next, lease.next_usage) = (Some(NextLease::Granting { granted_in }), usage);
-                }
+                self.change_lease(|lease| lease.begin_move(usage, granted_in));
                 let lease = self.out.random.lease_id();
                 self.request(now, Call::Grant { lease, ttl });
             }
-            (Some(NextLease::Granting { granted_in } | NextLease::Granted { granted_in, .. }), wanted_in)
-                if wanted_in != Some(granted_in) =>
-            {
+            (Some(_), _) if wanted_in != next.map(|next| next.granted_in) => {
                 // No key is attached to that lease, and it expires by itself.
                 self.pending.give_up(Operation::Grant);
-                self.set_next_lease(None);
+                self.change_lease(Lease::abandon_move);
                 self.advance_move(now);
             }
-            (Some(NextLease::Granting { .. }), _) => {}
-            (Some(NextLease::Granted { id, ttl, granted_in }), _) => {
+            (Some(MoveStep::Granting), _) => {}
+            (Some(MoveStep::Granted { id, ttl }), _) => {
                 if let Some(keys) = self.keys_to_move() {
-                    self.set_next_lease(Some(NextLease::Attaching { id, ttl, granted_in }));
+                    self.change_lease(Lease::on_move_sent);
                     self.request(now, Call::Move { from, to: id, ttl, keys });
                 }
             }
@@ -136,7 +127,7 @@ impl EtcdLock {
 
     /// The versions that a move compares. `None` while they may be about to change.
     fn keys_to_move(&self) -> Option<MovedKeys> {
-        let lease = self.held_lease()?.id;
+        let lease = self.held_lease()?.id();
         let own = self.own_key.stored().filter(|key| key.lease == Some(lease));
         let is_changing = WRITES_OF_OWN_KEYS.into_iter().any(|operation| self.pending.is_pending(operation));
         if is_changing || self.is_superseded(own.and_then(CandidateKey::writer)) {
@@ -150,22 +141,10 @@ impl EtcdLock {
         (keys.lock.is_some() || keys.candidate.is_some()).then_some(keys)
     }
 
-    fn set_next_lease(&mut self, next: Option<NextLease>) {
-        if let Some(lease) = self.held_lease_mut() {
-            lease.next = next;
-        }
-    }
-
-    pub(super) fn on_next_lease_granted(&mut self, id: LeaseId, ttl: Duration) {
-        if let Some(NextLease::Granting { granted_in }) = self.held_lease().and_then(|lease| lease.next) {
-            self.set_next_lease(Some(NextLease::Granted { id, ttl, granted_in }));
-        }
-    }
-
     /// The new lease has expired before it got the keys. The next `advance` requests another one.
     pub(super) fn on_next_lease_missing(&mut self, missing: LeaseId) {
         if self.lease_in_doubt() == Some(missing) {
-            self.set_next_lease(None);
+            self.change_lease(Lease::abandon_move);
         }
     }
 
@@ -177,17 +156,13 @@ impl EtcdLock {
         lock: Option<LockKey>,
         candidate: Option<CandidateKey>,
     ) {
-        let Some(NextLease::Attaching { id, ttl, granted_in }) = self.held_lease().and_then(|lease| lease.next) else {
-            return;
-        };
+        let Some(id) = self.lease_in_doubt() else { return };
         self.note_moved_lock(now, lock.as_ref());
         if let Some(key) = candidate.as_ref().filter(|key| key.lease == Some(id)) {
             self.finish_move(now, self.is_queue().then_some(key.mod_revision), false);
         }
-        if self.lease_in_doubt().is_some() {
-            // A key has changed, so no copy of this call can succeed any more.
-            self.set_next_lease(Some(NextLease::Granted { id, ttl, granted_in }));
-        }
+        // The move has failed if neither key has finished it.
+        self.change_lease(Lease::on_move_failed);
         if self.is_superseded(candidate.as_ref().filter(|key| self.has_own_lease(key)).and_then(CandidateKey::writer)) {
             self.on_superseded();
         } else {
@@ -206,10 +181,10 @@ impl EtcdLock {
     /// Continues with the new lease. `lock_version` is the `mod_revision` of the key that is or can become the lock.
     fn finish_move(&mut self, now: ClockReading, lock_version: Option<Revision>, has_lock: bool) {
         let Some(lease) = self.held_lease_mut() else { return };
-        let Some(NextLease::Attaching { id, granted_in, .. }) = lease.next else { return };
-        let (streams, has_new_etcd_leader) = (lease.streams(), lease.granted_in != Some(granted_in));
-        let only_lengthens = lease.usage < lease.next_usage && !has_new_etcd_leader;
-        lease.continue_as(id, granted_in, lock_version, now.boot);
+        let Some((next, id)) = lease.next().zip(lease.next_in_doubt()) else { return };
+        let only_lengthens = lease.usage() < next.usage && lease.granted_in() == Some(next.granted_in);
+        let streams = lease.renewals.streams();
+        lease.finish_move(lock_version, now.boot);
         self.close_streams(streams);
         self.pending.give_up(Operation::Move);
         // Their answers may show the key with the old lease, which would count as a key of another store.
@@ -226,19 +201,17 @@ impl EtcdLock {
     /// Revokes the lease that the keys have left. That costs etcd a write to disk, so it comes after the first renewal
     /// of the new one. By then the saved state names the new one, too. If the request fails, the lease expires.
     pub(super) fn revoke_replaced_lease(&mut self, now: ClockReading, endpoint: EndpointId) {
-        if let Some(lease) = self.held_lease().and_then(|lease| lease.replaced) {
+        if let Some(lease) = self.held_lease().and_then(Lease::replaced) {
             self.revoke_once(now, endpoint, lease);
         }
-        if let Some(lease) = self.held_lease_mut() {
-            lease.replaced = None;
-        }
+        self.change_lease(Lease::on_replaced_revoked);
     }
 
     /// Stops waiting for an unanswered move. Returns its lease, which may have the keys.
     pub(super) fn give_up_move(&mut self) -> Option<LeaseId> {
         let lease = self.lease_in_doubt()?;
         self.pending.give_up(Operation::Move);
-        self.set_next_lease(None);
+        self.change_lease(Lease::abandon_move);
         Some(lease)
     }
 }

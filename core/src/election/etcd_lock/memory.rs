@@ -21,10 +21,10 @@ impl EtcdLock {
             (LockStatus::Holding(term), _) => term,
         };
         let lease = self.held_lease()?;
-        let last_confirmed = lease.last_confirmed?;
+        let last_confirmed = lease.keep_alives.last_confirmed()?;
         let cluster = self.endpoints.cluster()?;
         let (sent, validity) = (last_confirmed.sent.boot, self.settings.timings.answer_validity());
-        let held = Held::EtcdLease { cluster, lease: lease.id, other_lease: self.lease_in_doubt() };
+        let held = Held::EtcdLease { cluster, lease: lease.id(), other_lease: self.lease_in_doubt() };
         Some(Memory { held, ttl: last_confirmed.ttl, term, sent, validity, is_for_release: false })
     }
 
@@ -32,7 +32,7 @@ impl EtcdLock {
     pub(in crate::election) fn may_remain(&self, memory: &Memory) -> bool {
         let Held::EtcdLease { lease, other_lease, .. } = memory.held else { return false };
         let own = match &self.lease {
-            LeaseState::Held(held) => held.id,
+            LeaseState::Held(held) => held.id(),
             LeaseState::Revoking(id) => *id,
             LeaseState::None | LeaseState::Granting(..) => return false,
         };
@@ -41,11 +41,11 @@ impl EtcdLock {
 
     /// A claim moves to the long lease before its term begins, and no deputy could release it then.
     fn memory_of_claim(&self) -> Option<Memory> {
-        let lease = self.held_lease().filter(|lease| lease.until.is_none())?;
-        let other_lease = Some(self.lease_in_doubt().or(lease.replaced)?);
-        let token = self.observed_lock.attached_to(lease.id)?.create_revision;
+        let lease = self.held_lease().filter(|lease| lease.right().is_none())?;
+        let other_lease = Some(self.lease_in_doubt().or(lease.replaced())?);
+        let token = self.observed_lock.attached_to(lease.id())?.create_revision;
         Some(Memory {
-            held: Held::EtcdLease { cluster: self.endpoints.cluster()?, lease: lease.id, other_lease },
+            held: Held::EtcdLease { cluster: self.endpoints.cluster()?, lease: lease.id(), other_lease },
             ttl: self.lease_ttl(),
             term: Term { epoch: self.settings.epoch, token },
             sent: self.answered_at()?,

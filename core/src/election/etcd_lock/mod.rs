@@ -200,7 +200,7 @@ impl EtcdLock {
         let is_freed = before.deputy.promised.is_some() && self.link.directive.deputy.promised.is_none();
         if let Some(lease) = self.held_lease_mut().filter(|_| is_freed) {
             // The window did not apply while a promise lasted. The next failure opens it again.
-            lease.reconnect_by = None;
+            lease.keep_alives.cancel_reconnect_window();
         }
         if self.link.directive.deputy.needs_answer && !before.deputy.needs_answer {
             self.reads.read_by(now.boot);
@@ -258,7 +258,7 @@ impl EtcdLock {
     pub(super) fn deadline(&self) -> Option<Instant> {
         let attempt_timeout = self.attempt_timeout();
         [
-            self.held_lease().and_then(|lease| lease.deadline(attempt_timeout)),
+            self.held_lease().and_then(|lease| lease.renewals.deadline(attempt_timeout)),
             self.pending.deadline(attempt_timeout),
             self.probe_deadline(),
             self.comparison.absent_until(),
@@ -281,7 +281,7 @@ impl EtcdLock {
 
     /// Whether the lock key is attached to this candidate's lease, as far as is known.
     pub(super) fn is_held(&self) -> bool {
-        self.held_lease().is_some_and(|lease| self.observed_lock.attached_to(lease.id).is_some())
+        self.held_lease().is_some_and(|lease| self.observed_lock.attached_to(lease.id()).is_some())
     }
 
     pub(super) fn candidates(&self) -> &[CandidateView] {

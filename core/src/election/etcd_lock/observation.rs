@@ -131,7 +131,7 @@ impl EtcdLock {
             self.report(Notice::LockWithoutLease { key: self.lock_target(), holder });
         }
         if let Some(lock) = self.observed_lock.lock() {
-            let mine = self.held_lease().is_some_and(|lease| lock.lease == Some(lease.id));
+            let mine = self.held_lease().is_some_and(|lease| lock.lease == Some(lease.id()));
             if self.is_ahead_leading(lock) {
                 self.set_ahead(Ahead::Unknown, at);
             }

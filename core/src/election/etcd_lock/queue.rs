@@ -38,18 +38,19 @@ impl EtcdLock {
 
     /// In a queue: the lease after which this candidate's key is named.
     pub(super) fn queue_lease(&self) -> Option<LeaseId> {
-        self.held_lease().map(|lease| lease.first).filter(|_| self.is_queue())
+        self.held_lease().map(Lease::first).filter(|_| self.is_queue())
     }
 
     /// Whether this standby's lease must end with its key in the queue. That is so after a move: the second key may be
     /// left, and a new key needs the name of its own lease.
     pub(super) fn has_moved_in_queue(&self) -> bool {
-        self.is_queue() && self.link.is_follower() && self.held_lease().is_some_and(|lease| lease.first != lease.id)
+        self.is_queue() && self.link.is_follower() && self.held_lease().is_some_and(|lease| lease.first() != lease.id())
     }
 
     /// Whether this key in front of the queue is the second one of this candidate, whose first one is gone.
     pub(super) fn is_own_second_key(&self, lock: &LockKey) -> bool {
-        self.has_moved_in_queue() && self.held_lease().is_some_and(|lease| lease.moved_at == Some(lock.create_revision))
+        self.has_moved_in_queue()
+            && self.held_lease().is_some_and(|lease| lease.moved_at() == Some(lock.create_revision))
     }
 
     /// The last part of this candidate's key.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::EtcdLock;
 use super::endpoints::Agreement;
+use super::lease::Lease;
 use super::own_key::Registration;
 use super::pending_requests::SentRequest;
 use super::watches::Watched;
@@ -29,7 +30,7 @@ impl EtcdLock {
         if self.link.directive.task.is_standing_down() {
             return;
         }
-        if let Some(lease) = self.held_lease().map(|lease| lease.id) {
+        if let Some(lease) = self.held_lease().map(Lease::id) {
             self.update_registration(now, lease);
         }
         if self.link.is_starting() && self.may_stand_by() {
@@ -126,7 +127,7 @@ impl EtcdLock {
     }
 
     pub(super) fn has_own_lease(&self, key: &CandidateKey) -> bool {
-        key.lease.is_some() && [self.held_lease().map(|lease| lease.id), self.lease_in_doubt()].contains(&key.lease)
+        key.lease.is_some() && [self.held_lease().map(Lease::id), self.lease_in_doubt()].contains(&key.lease)
     }
 
     /// A write has returned the key with this candidate's name, as it is now.
@@ -174,7 +175,7 @@ impl EtcdLock {
     /// A late claim can write this candidate's key although the candidate is not in line any more. This deletes such a
     /// key.
     fn remove_late_key(&mut self, listed: &[CandidateKey]) {
-        let Some(lease) = self.held_lease().map(|lease| lease.id) else { return };
+        let Some(lease) = self.held_lease().map(Lease::id) else { return };
         let name = self.key_name();
         let mine = |key: &&CandidateKey| key.identity == name && key.lease == Some(lease);
         if let Some(create_revision) = listed.iter().find(mine).map(|key| key.create_revision) {
@@ -227,7 +228,7 @@ impl EtcdLock {
         lease: LeaseId,
         key: &CandidateKey,
     ) {
-        if self.held_lease().is_none_or(|held| held.id != lease) {
+        if self.held_lease().is_none_or(|held| held.id() != lease) {
             return;
         }
         if key.lease == Some(lease) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::lease::{LeaseState, LeaseUse};
+use super::lease::{Lease, LeaseState, LeaseUse};
 use super::watches::Watched;
 use crate::election::contract::LockStatus;
 use crate::election::etcd::{Call, Operation};
@@ -53,7 +53,7 @@ impl ReleaseState {
 
 impl EtcdLock {
     pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
-        let is_mine = self.held_lease().is_some_and(|lease| lease.claimed.is_some())
+        let is_mine = self.held_lease().is_some_and(Lease::has_held_key)
             && self.observed_lock.lock().is_some_and(|lock| lock.holder == self.settings.identity);
         let is_inherited = self.is_recovering() || self.is_resuming();
         self.releases_claim |= leave && (is_mine || is_inherited || self.pending.is_pending(Operation::Claim));
@@ -69,7 +69,7 @@ impl EtcdLock {
                 self.release_state = ReleaseState::Moving { deadline: now.boot.after(self.attempt_timeout()) };
             }
             (ReleaseState::None, LockStatus::Holding(Term { token, .. }), Some(held), Some(successor)) => {
-                let (id, version) = (held.id, held.version_of(token));
+                let (id, version) = (held.id(), held.version_of(token));
                 self.release_state = ReleaseState::Naming { deadline: now.boot.after(self.attempt_timeout()) };
                 self.on_successor_read(token, Some(successor.clone()));
                 self.request(now, Call::NameSuccessor { lease: id, token, version, successor });
@@ -91,7 +91,7 @@ impl EtcdLock {
             self.release_state = ReleaseState::Lock { deadline: not_before.after(patience) };
             return;
         }
-        match (self.link.status, self.held_lease().map(|lease| lease.id)) {
+        match (self.link.status, self.held_lease().map(Lease::id)) {
             (LockStatus::Holding(term), Some(id)) => {
                 let patience = if leave { self.attempt_timeout() } else { self.lease_ttl() };
                 self.release_state = ReleaseState::Lock { deadline: now.boot.after(patience) };
@@ -119,7 +119,7 @@ impl EtcdLock {
     /// Revokes the lease, which releases everything attached to it.
     fn release_with_lease(&mut self, now: ClockReading) {
         let may_hold_lock = matches!(self.link.status, LockStatus::Holding(_))
-            || self.held_lease().map_or(self.releases_claim, |lease| lease.usage != LeaseUse::Waiting);
+            || self.held_lease().map_or(self.releases_claim, |lease| lease.usage() != LeaseUse::Waiting);
         let patience = if may_hold_lock { self.settings.timings.last_release_time() } else { self.attempt_timeout() };
         self.release_state = ReleaseState::Lock { deadline: now.boot.after(patience) };
         if let LeaseState::Granting(..) = self.lease {

@@ -5,6 +5,7 @@
 //! but never gives two leaders.
 
 use super::EtcdLock;
+use super::lease::Lease;
 use crate::election::etcd::Call;
 use crate::ids::{EndpointId, LeaseId};
 use crate::protections::Protection;
@@ -63,7 +64,7 @@ impl EtcdLock {
         if !self.must_keep_keys() {
             return Removals::All;
         }
-        let replaced = self.held_lease().and_then(|lease| lease.replaced).filter(|_| self.is_held());
+        let replaced = self.held_lease().and_then(Lease::replaced).filter(|_| self.is_held());
         Removals::Harmless { is_queue: self.is_queue(), replaced }
     }
 

@@ -7,7 +7,9 @@
 
 use std::time::Duration;
 
-use super::lease::{AnsweredKeepAlive, AttemptStage, KeepAliveStream, Lease, LeaseState, LeaseUse, RenewalAttempt};
+use super::lease::{
+    AnsweredKeepAlive, AttemptStage, Due, KeepAliveStream, Lease, LeaseState, LeaseUse, RenewalAttempt,
+};
 use super::{EtcdLock, timeout_error};
 use crate::election::contract::LockStatus;
 use crate::election::effect::Effect;
@@ -36,16 +38,20 @@ impl EtcdLock {
         }
     }
 
+    pub(super) fn change_lease(&mut self, change: impl FnOnce(&mut Lease)) {
+        if let Some(lease) = self.held_lease_mut() {
+            change(lease);
+        }
+    }
+
     /// Renews at this instant at the latest.
     pub(super) fn renew_by(&mut self, at: Instant) {
-        if let Some(lease) = self.held_lease_mut() {
-            lease.renew_by(at);
-        }
+        self.change_lease(|lease| lease.renewals.renew_by(at));
     }
 
     /// Requests the lease, renews it or hedges the renewal, whatever is due.
     pub(super) fn advance_lease(&mut self, now: ClockReading) {
-        match &self.lease {
+        match &mut self.lease {
             LeaseState::None => {
                 if let Some(raft_term) = self.raft_term().filter(|_| self.wants_lease()) {
                     let lease = self.out.random.lease_id();
@@ -54,21 +60,16 @@ impl EtcdLock {
                 }
             }
             LeaseState::Granting(..) | LeaseState::Revoking(_) => {}
-            LeaseState::Held(lease) => match lease.attempts.as_slice() {
-                [] if now.boot >= lease.renew_at => self.renew(now),
-                [first] if lease.hedge_at.is_some_and(|at| now.boot >= at) => {
+            LeaseState::Held(lease) => match lease.renewals.take_due(now.boot) {
+                Due::Nothing => {}
+                Due::Renewal => self.renew(now),
+                Due::Hedge(slow) => {
                     // After a failure, the remaining attempt is hedged again, and this could go on for ever. So hedges
                     // stop, like renewals, when etcd has not answered for one lease TTL.
-                    let other =
-                        self.endpoints.other_than(first.stream.endpoint).filter(|_| !self.has_no_recent_answer(now));
-                    if let Some(other) = other {
+                    if let Some(other) = self.endpoints.other_than(slow).filter(|_| !self.has_no_recent_answer(now)) {
                         self.start_attempt(now, other);
                     }
-                    if let Some(lease) = self.held_lease_mut() {
-                        lease.hedge_at = None;
-                    }
                 }
-                [] | [_] | [_, _, ..] => {}
             },
         }
     }
@@ -79,7 +80,7 @@ impl EtcdLock {
             self.start_attempt(now, endpoint);
         } else if let Some(lease) = self.held_lease_mut() {
             // No endpoint can be used, or etcd has not answered for one lease TTL: check again later.
-            lease.renew_at = now.boot.after(timeout);
+            lease.renewals.postpone(now.boot.after(timeout));
         }
     }
 
@@ -101,25 +102,18 @@ impl EtcdLock {
 
     pub(super) fn on_granted(&mut self, now: ClockReading, granted: LeaseId, ttl: Duration) {
         if let LeaseState::Granting(_, raft_term) = self.lease {
-            let lease = Lease { usage: self.use_of_standby(), ..Lease::granted(granted, Some(raft_term), now.boot) };
-            self.lease = LeaseState::Held(lease);
+            self.lease = LeaseState::Held(Lease::new(granted, self.use_of_standby(), Some(raft_term), now.boot));
         } else {
-            self.on_next_lease_granted(granted, ttl);
+            self.change_lease(|lease| lease.on_next_granted(granted, ttl));
         }
     }
 
     fn start_attempt(&mut self, now: ClockReading, endpoint: EndpointId) {
-        let fresh = self.out.next_stream();
+        let fresh = KeepAliveStream { id: self.out.next_stream(), endpoint };
         let hedge_delay = self.settings.timings.hedge_delay();
         let Some(lease) = self.held_lease_mut() else { return };
-        let stream = match lease.stream {
-            Some(stream) if stream.endpoint == endpoint && stream.id >= lease.oldest_stream => stream,
-            Some(_) | None => KeepAliveStream { id: fresh, endpoint },
-        };
-        lease.attempts.push(RenewalAttempt { stream, sent: now, stage: AttemptStage::KeepAlive });
-        lease.hedge_at = (lease.attempts.len() == 1).then(|| now.boot.after(hedge_delay));
-        let id = lease.id;
-        self.out.push(Effect::Etcd(EtcdEffect::KeepAlive { stream: stream.id, endpoint, lease: id }));
+        let (stream, lease) = (lease.renewals.start(now, fresh, hedge_delay), lease.id());
+        self.out.push(Effect::Etcd(EtcdEffect::KeepAlive { stream, endpoint, lease }));
     }
 
     pub(super) fn on_keep_alive_answered(
@@ -130,7 +124,7 @@ impl EtcdLock {
         ttl_seconds: i64,
     ) {
         let Some(lease) = self.held_lease_mut() else { return };
-        let Some(attempt) = lease.take_awaiting_keep_alive(stream) else { return };
+        let Some(attempt) = lease.renewals.take_awaiting_keep_alive(stream) else { return };
         if !self.accept_header(now, attempt.stream.endpoint, header, None) {
             self.fail_attempt(now, &attempt, RenewalFailure::Error);
             return;
@@ -141,9 +135,7 @@ impl EtcdLock {
         };
         let sent = if Protection::LatestSend.is_off() { now } else { attempt.sent };
         let keep_alive = AnsweredKeepAlive { sent, arrived: now.boot, ttl, raft_term: header.raft_term };
-        if let Some(lease) = self.held_lease_mut() {
-            lease.record_keep_alive(keep_alive);
-        }
+        self.change_lease(|lease| lease.keep_alives.on_answered(keep_alive));
         if !self.must_confirm() {
             self.read_raft_term_if_next(now, header.raft_term);
             self.finish_attempt(now, &attempt);
@@ -166,15 +158,14 @@ impl EtcdLock {
             return self.fail_attempt(now, attempt, RenewalFailure::LeaseGone);
         }
         self.report(Notice::RenewalFailed(RenewalFailure::LeaseGone));
-        let Some((keep_alive, in_use)) = self.held_lease().map(|lease| (lease.last_keep_alive, lease.stream)) else {
-            return;
-        };
-        if keep_alive.is_none() {
+        let Some(lease) = self.held_lease() else { return };
+        let is_in_use = lease.renewals.uses(attempt.stream);
+        if lease.keep_alives.last().is_none() {
             // The lease was granted, but this server does not know it. It is an etcd leader that was replaced and has
             // not noticed it yet. It would give the same answer for the next lease.
             self.endpoints.avoid(attempt.stream.endpoint);
         }
-        if in_use != Some(attempt.stream) {
+        if !is_in_use {
             self.close_streams(vec![attempt.stream]);
         }
         self.lose_lease();
@@ -203,28 +194,23 @@ impl EtcdLock {
         let floor = self.history.revision().max(self.endpoints.revision(endpoint));
         let Some(lease) = self.held_lease_mut() else { return };
         debug_assert!(keep_alive.arrived <= now.boot, "the confirm leaves after the keep-alive's answer");
-        let stage = AttemptStage::Confirm { id, keep_alive, floor };
-        lease.attempts.push(RenewalAttempt { stream: attempt.stream, sent: attempt.sent, stage });
+        lease.renewals.await_confirm(attempt, id, keep_alive, floor);
     }
 
     /// Stops waiting for all confirms that were sent. The next renewal sends a new one.
     pub(super) fn give_up_confirms(&mut self) {
         let Some(lease) = self.held_lease_mut() else { return };
-        let confirms = |attempt: &mut RenewalAttempt| matches!(attempt.stage, AttemptStage::Confirm { .. });
-        let given_up: Vec<KeepAliveStream> =
-            lease.attempts.extract_if(.., confirms).map(|attempt| attempt.stream).collect();
-        let in_use = lease.streams();
-        self.close_streams(given_up.into_iter().filter(|stream| !in_use.contains(stream)).collect());
+        let unused = lease.renewals.give_up_confirms();
+        self.close_streams(unused);
     }
 
     pub(super) fn is_awaiting_confirm(&self, op: OpId) -> bool {
-        let confirms = |attempt: &RenewalAttempt| matches!(attempt.stage, AttemptStage::Confirm { id, .. } if id == op);
-        self.held_lease().is_some_and(|lease| lease.attempts.iter().any(confirms))
+        self.held_lease().is_some_and(|lease| lease.renewals.is_awaiting_confirm(op))
     }
 
     pub(super) fn on_confirm_answered(&mut self, now: ClockReading, op: OpId, result: Result<Answer, CallError>) {
         let Some(lease) = self.held_lease_mut() else { return };
-        let Some((attempt, keep_alive, floor)) = lease.take_awaiting_confirm(op) else { return };
+        let Some((attempt, keep_alive, floor)) = lease.renewals.take_awaiting_confirm(op) else { return };
         let endpoint = attempt.stream.endpoint;
         match result {
             Err(error) => {
@@ -260,9 +246,9 @@ impl EtcdLock {
         lock: Option<LockKey>,
     ) {
         let mine = self.is_own_unmodified_lock(lock.as_ref());
-        let renewed = self.held_lease().map(|lease| lease.id);
+        let renewed = self.held_lease().map(Lease::id);
         self.on_lock_observed(now, header.revision, lock);
-        if self.held_lease().is_some_and(|lease| Some(lease.id) != renewed) {
+        if self.held_lease().is_some_and(|lease| Some(lease.id()) != renewed) {
             // The read has shown that the keys were moved, so the stream serves the wrong lease.
             self.close_streams(vec![attempt.stream]);
         } else if !mine {
@@ -300,7 +286,7 @@ impl EtcdLock {
             // The clock jumped after the keep-alive was sent, or the renewal took so long that its `until` has passed.
             // Renew again soon, but after a backoff, so that renewals do not repeat as fast as etcd answers.
             if let LeaseState::Held(lease) = &mut self.lease {
-                lease.renew_at = now.boot.after(lease.backoff.next_random(&mut self.out.random));
+                lease.renewals.back_off(now.boot, &mut self.out.random);
             }
             return;
         }
@@ -324,9 +310,7 @@ impl EtcdLock {
     pub(super) fn extend_until(&mut self, keep_alive: AnsweredKeepAlive) {
         let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { self.settings.timings.safety_margin() };
         let stop_time = self.settings.timings.stop_time();
-        if let Some(lease) = self.held_lease_mut() {
-            lease.extend(keep_alive, keep_alive.until(margin, stop_time));
-        }
+        self.change_lease(|lease| lease.keep_alives.on_confirmed(keep_alive, keep_alive.until(margin, stop_time)));
     }
 
     /// Handles a successful attempt.
@@ -342,14 +326,8 @@ impl EtcdLock {
         let timings = if is_short { self.standby_timings() } else { self.settings.timings };
         let next = attempt.sent.boot.after(timings.keepalive_interval());
         let Some(lease) = self.held_lease_mut() else { return };
-        let superfluous: Vec<KeepAliveStream> =
-            lease.streams().into_iter().filter(|one| *one != attempt.stream).collect();
-        lease.attempts.clear();
-        lease.stream = Some(attempt.stream);
-        lease.renew_at = next.max(now.boot);
-        lease.hedge_at = None;
-        lease.reconnect_by = None;
-        lease.backoff.reset();
+        let superfluous = lease.renewals.on_success(attempt.stream, next.max(now.boot));
+        lease.keep_alives.cancel_reconnect_window();
         self.close_streams(superfluous);
         self.endpoints.prefer(attempt.stream.endpoint);
     }
@@ -359,13 +337,8 @@ impl EtcdLock {
     fn fail_attempt(&mut self, now: ClockReading, attempt: &RenewalAttempt, why: RenewalFailure) {
         self.report(Notice::RenewalFailed(why));
         let LeaseState::Held(lease) = &mut self.lease else { return };
-        let wait = lease.backoff.next_random(&mut self.out.random);
-        lease.renew_at = now.boot.after(wait);
-        if lease.attempts.len() == 1 {
-            // One attempt is left: hedge it again, after the same backoff.
-            lease.hedge_at = Some(lease.renew_at);
-        }
-        if lease.stream != Some(attempt.stream) {
+        lease.renewals.back_off(now.boot, &mut self.out.random);
+        if !lease.renewals.uses(attempt.stream) {
             self.close_streams(vec![attempt.stream]);
         }
     }
@@ -374,15 +347,13 @@ impl EtcdLock {
     pub(super) fn expire_attempts(&mut self, now: ClockReading) {
         let timeout = self.attempt_timeout();
         let Some(lease) = self.held_lease_mut() else { return };
-        for attempt in lease.take_overdue(now.boot, timeout) {
+        for attempt in lease.renewals.take_overdue(now.boot, timeout) {
             let operation = match attempt.stage {
                 AttemptStage::KeepAlive => Operation::KeepAlive,
                 AttemptStage::Confirm { .. } => Operation::Confirm,
             };
-            if let Some(lease) = self.held_lease_mut()
-                && lease.stream == Some(attempt.stream)
-            {
-                lease.stream = None;
+            if let Some(lease) = self.held_lease_mut() {
+                lease.renewals.forget_stream(attempt.stream);
             }
             self.note_failure(now, attempt.stream.endpoint, operation, timeout_error());
             self.fail_attempt(now, &attempt, RenewalFailure::Timeout);
@@ -391,17 +362,12 @@ impl EtcdLock {
 
     pub(super) fn on_stream_ended(&mut self, now: ClockReading, ended: StreamId, error: CallError) {
         let Some(lease) = self.held_lease_mut() else { return };
-        let Some(stream) = lease.streams().into_iter().find(|stream| stream.id == ended) else { return };
-        let was_in_use = lease.stream == Some(stream);
-        if was_in_use {
-            lease.stream = None;
-        }
-        let (failed, under_way): (Vec<_>, Vec<_>) =
-            lease.attempts.drain(..).partition(|attempt| attempt.stream == stream);
-        lease.attempts = under_way;
-        let none_left = lease.stream.is_none() && lease.attempts.is_empty();
+        let Some(stream) = lease.renewals.streams().into_iter().find(|stream| stream.id == ended) else { return };
+        let was_in_use = lease.renewals.forget_stream(stream);
+        let failed = lease.renewals.take_on_stream(stream);
+        let none_left = lease.renewals.streams().is_empty();
         if failed.is_empty() {
-            lease.renew_by(now.boot);
+            lease.renewals.renew_by(now.boot);
         }
         self.note_failure(now, stream.endpoint, Operation::KeepAlive, error);
         for attempt in failed {
@@ -417,23 +383,17 @@ impl EtcdLock {
         let window = self.settings.timings.reconnect_window();
         let (is_leading, is_free) = (self.link.leading_term().is_some(), self.link.directive.deputy.promised.is_none());
         let Some(lease) = self.held_lease_mut().filter(|_| is_leading) else { return };
-        if lease.reconnect_by.is_none() {
-            lease.reconnect_by = Some(now.boot.after(window));
+        if lease.keep_alives.open_reconnect_window(now.boot.after(window)) && is_free {
             let left = lease.right().map_or(Duration::ZERO, |right| right.end().remaining(now));
-            if is_free {
-                self.report(Notice::StreamEnded { window: left });
-            }
+            self.report(Notice::StreamEnded { window: left });
         }
     }
 
     /// The certificates or the password have changed. The next keep-alive uses a new stream, and the old stream is
     /// closed when the renewal on the new one has succeeded.
     pub(super) fn on_credentials_renewed(&mut self, now: ClockReading) {
-        let oldest_stream = self.out.next_stream();
-        if let Some(lease) = self.held_lease_mut() {
-            lease.oldest_stream = oldest_stream;
-            lease.renew_by(now.boot);
-        }
+        let next_stream = self.out.next_stream();
+        self.change_lease(|lease| lease.renewals.on_credentials_renewed(now.boot, next_stream));
         self.watches.close_all(&mut self.out);
     }
 

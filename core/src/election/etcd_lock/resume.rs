@@ -10,7 +10,7 @@
 //! are revoked.
 
 use super::EtcdLock;
-use super::lease::{Lease, LeaseState};
+use super::lease::{Lease, LeaseState, LeaseUse};
 use super::pending_requests::SentRequest;
 use crate::election::contract::LockUpdate;
 use crate::election::etcd::{Call, CandidateKey, Header, LockKey, Operation};
@@ -102,7 +102,7 @@ impl EtcdLock {
         } else {
             let term = memory.term;
             self.link.notify(LockUpdate::Resuming { validity: memory.validity });
-            self.lease = LeaseState::Held(Lease::granted(lease, None, now.boot));
+            self.lease = LeaseState::Held(Lease::new(lease, LeaseUse::Leading, None, now.boot));
             self.recovering = Recovering::Resuming { memory, lead_by: None };
             self.report(Notice::Resuming { term });
         }
@@ -125,7 +125,7 @@ impl EtcdLock {
     /// Ends an attempt to resume after one lease TTL. Until this process leads, its keep-alives hold the lock although
     /// no process leads.
     fn expire_resuming(&mut self, now: ClockReading) {
-        let has_renewed = self.held_lease().is_some_and(|lease| lease.last_keep_alive.is_some());
+        let has_renewed = self.held_lease().is_some_and(|lease| lease.keep_alives.last().is_some());
         let after_ttl = now.boot.after(self.lease_ttl());
         let Recovering::Resuming { memory: Memory { term, .. }, ref mut lead_by } = self.recovering else { return };
         *lead_by = lead_by.or(has_renewed.then_some(after_ttl));
@@ -161,17 +161,14 @@ impl EtcdLock {
         lock: Option<LockKey>,
     ) {
         let Recovering::Resuming { memory, .. } = self.recovering.clone() else { return };
-        if self.held_lease().is_none_or(|held| held.id != lease) {
+        if self.held_lease().is_none_or(|held| held.id() != lease) {
             return;
         }
         if let Some(key) = candidate {
             self.own_key.on_resumed(key);
             self.on_new_place(sent.endpoint);
-            if let Some(lease) = self.held_lease_mut() {
-                // The earlier process may have moved the key. If another writer has put it, the name shows that.
-                lease.moved_at = lock.as_ref().map(|lock| lock.mod_revision);
-                lease.renew_by(now.boot);
-            }
+            self.change_lease(|lease| lease.on_resumed(lock.as_ref()));
+            self.renew_by(now.boot);
             self.on_lock_observed(now, header.revision, lock);
             return;
         }

@@ -6,6 +6,7 @@
 //! leads a term a second time, for which its key may name a deputy.
 
 use super::EtcdLock;
+use super::lease::Lease;
 use super::lease::LeaseUse;
 use crate::election::etcd::Operation;
 use crate::election::succession::successor_timeout;
@@ -25,7 +26,7 @@ impl EtcdLock {
     }
 
     pub(super) fn lease_use(&self) -> Option<LeaseUse> {
-        self.held_lease().map(|lease| lease.usage)
+        self.held_lease().map(Lease::usage)
     }
 
     /// Whether this standby must get another lease before it enters the line or claims.

@@ -70,7 +70,7 @@ impl EtcdLock {
         }
         match self.observed_lock.lock() {
             Some(lock) if lock.lease.is_none() => NotLeading::LockWithoutLease(lock.holder.clone()),
-            Some(lock) if self.held_lease().is_some_and(|lease| lock.lease == Some(lease.id)) => {
+            Some(lock) if self.held_lease().is_some_and(|lease| lock.lease == Some(lease.id())) => {
                 NotLeading::Unconfirmed
             }
             // A leader that wants to hand over to this candidate refers to this reason.

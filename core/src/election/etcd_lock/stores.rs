@@ -208,7 +208,7 @@ impl EtcdLock {
 
     fn start_over(&mut self, now: ClockReading) {
         self.comparison.start_over_not_before = now.boot.after(self.lease_ttl());
-        if let Some((lease, endpoint)) = self.held_lease().map(|lease| lease.id).zip(self.endpoints.preferred()) {
+        if let Some((lease, endpoint)) = self.held_lease().map(Lease::id).zip(self.endpoints.preferred()) {
             self.revoke_once(now, endpoint, lease);
         }
         self.drop_lease();
@@ -246,7 +246,7 @@ impl EtcdLock {
         match event {
             EtcdEvent::Answered { id, .. } => self.direct.endpoint_of(*id).or_else(|| self.pending.endpoint_of(*id)),
             EtcdEvent::KeepAliveAnswered { stream, .. } => {
-                let streams = self.held_lease().map(Lease::streams).unwrap_or_default();
+                let streams = self.held_lease().map(|lease| lease.renewals.streams()).unwrap_or_default();
                 streams.iter().find(|open| open.id == *stream).map(|open| open.endpoint)
             }
             EtcdEvent::WatchCreated { watch, .. } | EtcdEvent::WatchChanged { watch, .. } => {
