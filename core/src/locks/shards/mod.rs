@@ -4,28 +4,21 @@
 //! written at rest. Two more rules keep a key from having two owners:
 //!
 //! 1. A shard that must move is left out of its owner's answers. It is released when the answers that list it have expired,
-//!    or when the owner says that it has stopped (`stopping.rs`).
+//!    or when the owner says that it has stopped (`member/stopping.rs`).
 //! 2. A member claims shards only after it has written its membership, and has then read no live one with another `of`.
-//!    Its answers end with its membership at the latest (`admission.rs`).
+//!    Its answers end with its membership at the latest (`group/admission.rs`).
 //!
-//! A share goes only to a member that can work. A process says that of its own members in notes (`notes.rs`), lets none join
+//! A share goes only to a member that can work. A process says that of its own members in notes (`group/notes.rs`), lets none join
 //! after crashes (`restarts.rs`), and leaves out the members of others that seem dead (`doubts.rs`).
 
-mod admission;
-mod answers;
 mod balance;
 mod doubts;
-mod forecast;
 mod group;
 mod member;
-mod notes;
 mod pace;
 mod places;
-mod plan;
-mod quotas;
-mod reads;
 mod restarts;
-mod stopping;
+mod table;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,17 +1,11 @@
 //! Which members share the shards, and in which order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::admission::Admission;
 use super::balance::Weights;
-use super::group::Group;
-use super::member::Member;
 use crate::ids::Identity;
-use crate::locks::calls::{Claim, Claimant};
-use crate::locks::ids::{SessionId, Slot};
+use crate::locks::ids::SessionId;
 use crate::locks::member_records::MemberState;
-use crate::locks::names::Turn;
-use crate::records::Stored;
 
 /// The session and the slot of a membership.
 pub(super) type MemberId = (SessionId, u16);
@@ -42,7 +36,7 @@ pub(super) struct Places {
 
 impl Places {
     /// The oldest member comes first in `sharing`. Equal weights keep that order.
-    fn new(mut sharing: Vec<(MemberId, Weights)>) -> Self {
+    pub(super) fn new(mut sharing: Vec<(MemberId, Weights)>) -> Self {
         let newest = sharing.last().map(|(id, _)| *id);
         sharing.sort_by_key(|(_, weights)| *weights);
         let (members, weights): (Vec<_>, _) = sharing.into_iter().unzip();
@@ -59,87 +53,5 @@ impl Places {
 
     pub(super) fn get(&self, member: MemberId) -> Option<usize> {
         self.of_members.get(&member).copied()
-    }
-
-    pub(super) fn of(&self, me: Option<SessionId>, member: &Member) -> Option<usize> {
-        let Admission::Admitted(membership) = member.admission else { return None };
-        self.get((me?, membership.index))
-    }
-}
-
-fn working(all: &[Live]) -> BTreeSet<MemberId> {
-    all.iter().filter(|live| live.state == Some(MemberState::Working)).map(|live| live.id).collect()
-}
-
-impl Group {
-    /// Whether a record gives nobody a right.
-    pub(super) fn is_dead(&self, turn: &Turn<'_>, claim: &Stored<Claim>) -> bool {
-        claim.version.written_on != turn.cx.session.server.server() || self.reads.has_ended(claim.content.by.session)
-    }
-
-    /// Whether an older program has a member. All must then plan as it does, or two could each leave a shard to the other.
-    pub(super) fn has_old_member(&self) -> bool {
-        self.live.iter().any(|live| live.process.is_none())
-    }
-
-    /// Deletes the records that are dead, and lists the others. Returns whether that list has changed.
-    pub(super) fn find_live(&mut self, turn: &mut Turn<'_>, me: SessionId) -> bool {
-        let (own, records) = (self.own_slots(), &self.reads.members);
-        // This process knows better than the read which records it still has.
-        let counts = |slot: &Slot, by: &Claimant| by.session != me || own.contains(&slot.index);
-        let is_note = |slot, by: &Claimant| by.purpose.note().is_some() && counts(slot, by);
-        let notes: Vec<_> = records.iter().filter(|(slot, it)| is_note(slot, &it.content.by)).collect();
-        let mut live = Vec::new();
-        for (slot, claim) in records {
-            let by = &claim.content.by;
-            if self.is_dead(turn, claim) {
-                turn.delete_dead(slot, claim.clone());
-            } else if let Some(of) = by.purpose.of().filter(|_| counts(slot, by)) {
-                let notes = notes.iter().map(|(_, note)| &note.content);
-                let state = claim.content.note_in(slot.index, notes).map(|note| note.state).unwrap_or_default();
-                live.push(Live {
-                    id: (by.session, slot.index),
-                    identity: by.identity.clone(),
-                    of,
-                    process: by.purpose.mark().map(|mark| mark.process),
-                    state: by.purpose.note().is_none().then_some(state),
-                });
-            }
-        }
-        let has_changed = live != self.live;
-        if has_changed {
-            self.doubts.on_change(turn, &self.live, &live);
-            // In etcd a member that has died looks like one that has left.
-            let may_have_died = |(session, _): &MemberId| {
-                turn.cx.settings.store.ends_sessions()
-                    || self.reads.has_ended(*session)
-                    || self.reads.is_overdue(*session)
-            };
-            if working(&self.live).difference(&working(&live)).any(may_have_died) {
-                self.reads.on_death();
-            }
-        }
-        self.live = live;
-        has_changed
-    }
-
-    /// A member with another `of` is about to be refused.
-    pub(super) fn find_places(&self) -> Places {
-        let live = self.live.iter().filter(|live| live.of == self.of);
-        if self.has_old_member() {
-            let sharing = live.filter(|live| !self.doubts.has_stalled(live.id));
-            return Places::new(sharing.map(|live| (live.id, Weights::ByIndex)).collect());
-        }
-        let with = |(state, may_stall): (MemberState, bool)| -> Vec<_> {
-            let sharing = live.clone().filter(|live| live.state == Some(state) && !self.reads.is_overdue(live.id.0));
-            let sharing = sharing
-                .filter(|live| !self.doubts.has_other(live.id) && (may_stall || !self.doubts.has_stalled(live.id)));
-            sharing
-                .filter_map(|live| Some((live.id, Weights::of_member(&self.name, live.process?, live.id.1))))
-                .collect()
-        };
-        // A shard that nobody can claim makes all members look stalled. That must give no work to those that cannot do it.
-        let best_first = [MemberState::Working, MemberState::Unhealthy].map(|state| [(state, false), (state, true)]);
-        Places::new(best_first.into_iter().flatten().map(with).find(|sharing| !sharing.is_empty()).unwrap_or_default())
     }
 }

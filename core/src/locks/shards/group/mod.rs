@@ -1,15 +1,20 @@
 //! One group in one process: passes each event to its members.
 
+mod admission;
+mod live;
+mod notes;
+mod plan;
+mod quotas;
+mod reads;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::admission::Admission;
+use self::notes::Notes;
+use self::reads::Reads;
 use super::doubts::Doubts;
-use super::member::Member;
-use super::notes::Notes;
+use super::member::{Admission, Member, Yielding};
 use super::places::{Live, Places};
-use super::quotas::Yielding;
-use super::reads::Reads;
 use super::reply;
 use super::restarts::Restarts;
 use crate::locks::calls::Subject;
@@ -21,28 +26,28 @@ use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Group {
-    pub(super) name: GroupName,
+    name: GroupName,
     /// That of the members here, or else of the oldest member, or else the last one.
-    pub(super) of: u16,
+    of: u16,
     /// The members in this process.
-    pub(super) members: BTreeMap<Owner, Member>,
+    members: BTreeMap<Owner, Member>,
     /// The memberships and notes of all processes, oldest first.
-    pub(super) live: Vec<Live>,
-    pub(super) doubts: Doubts,
+    live: Vec<Live>,
+    doubts: Doubts,
     /// Those of the last quotas.
-    pub(super) places: Places,
-    pub(super) notes: Notes,
+    places: Places,
+    notes: Notes,
     /// How often this process has chosen a slot for a membership or a note.
-    pub(super) slots_chosen: u64,
+    slots_chosen: u64,
     pub(super) reads: Reads,
     /// The shards that had no owner at the last plan, and since when.
-    pub(super) free_since: BTreeMap<u16, Instant>,
+    free_since: BTreeMap<u16, Instant>,
     /// How many of them had none half a renewal interval earlier, so that moves raise no alert. The shards of members that
     /// seem dead count too.
-    pub(super) unowned: Option<usize>,
+    unowned: Option<usize>,
     /// Those of them whose release by this process fails. The others count them as owned, so they are failing shards here.
-    pub(super) unreleased: usize,
-    pub(super) restarts: Restarts,
+    unreleased: usize,
+    restarts: Restarts,
     /// Something has happened since it has [settled](Self::settle).
     pub(super) is_due: bool,
 }

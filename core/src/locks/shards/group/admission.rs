@@ -3,95 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::balance::hash;
-use super::group::Group;
-use super::member::{Member, give_up};
-use super::quotas::Yielding;
-use crate::ids::Revision;
+use super::Group;
 use crate::locks::calls::Purpose;
 use crate::locks::ids::{Owner, SLOTS_MAX};
 use crate::locks::messages::LockNotice;
-use crate::locks::name::Progress;
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::{NoShare, ShardReply};
+use crate::locks::shards::balance::hash;
+use crate::locks::shards::member::{Admission, Member};
 use crate::protections::Protection;
-use crate::time::Instant;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Admission {
-    /// It has no membership. It joins from this time on if it is healthy, or as soon as no other member can work.
-    Delayed(Instant),
-    /// The next read of the members gives it a slot.
-    New,
-    Claiming(u16),
-    Written(Membership),
-    /// The open read of the members was sent after its write.
-    Checking(Membership),
-    Admitted(Membership),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Membership {
-    pub(super) index: u16,
-    pub(super) token: Revision,
-}
-
-impl Admission {
-    pub(super) const fn is_joining(self) -> bool {
-        !matches!(self, Self::Delayed(_) | Self::Admitted(_))
-    }
-
-    /// The slot that it has or claims.
-    pub(super) const fn index(self) -> Option<u16> {
-        match self {
-            Self::Delayed(_) | Self::New => None,
-            Self::Claiming(index) => Some(index),
-            Self::Written(it) | Self::Checking(it) | Self::Admitted(it) => Some(it.index),
-        }
-    }
-}
-
-impl Member {
-    /// Returns whether the members must be read.
-    pub(super) fn on_membership_change(&mut self, turn: &mut Turn<'_>, index: u16) -> bool {
-        self.admission = match (self.admission, turn.progress(&self.group.members().slot(index))) {
-            (admission, _) if admission.index() != Some(index) => return false,
-            (Admission::Claiming(_), Progress::Held(token)) => Admission::Written(Membership { index, token }),
-            (_, Progress::Nothing) => {
-                self.stop_all(turn);
-                Admission::New
-            }
-            (_, Progress::Claiming | Progress::Held(_)) => return false,
-        };
-        true
-    }
-
-    fn set_admission(&mut self, now: Instant, admission: Admission) {
-        match (std::mem::replace(&mut self.admission, admission), admission) {
-            (Admission::Checking(_), Admission::Admitted(_)) => self.answers.on_admitted(now),
-            (Admission::Delayed(_) | Admission::New, Admission::Claiming(_)) => self.freed.clear(),
-            _ => {}
-        }
-    }
-
-    /// A member that gets no share gives up its membership, which older programs see too. It does so only with its last
-    /// shard, because the membership keeps another `of` out. Returns whether it has.
-    pub(super) fn withdraw(&mut self, turn: &mut Turn<'_>) -> bool {
-        let has_stopped = self.has_stopped(turn.now.boot) || Protection::EarlyMembershipRelease.is_off();
-        let is_due = has_stopped && self.withdraws() && self.admission.index().is_some();
-        if is_due {
-            self.release_membership(turn);
-            (self.admission, self.yielding) = (Admission::Delayed(turn.now.boot), Yielding::No);
-        }
-        is_due
-    }
-
-    pub(super) fn release_membership(&mut self, turn: &mut Turn<'_>) {
-        if let Some(index) = std::mem::replace(&mut self.admission, Admission::New).index() {
-            turn.update(&self.group.members().slot(index), |name, _| give_up(name));
-        }
-    }
-}
 
 impl Group {
     pub(super) fn on_members_read_sent(&mut self) {
@@ -172,7 +92,7 @@ impl Group {
     }
 
     /// A call is refused until a person acts. A member that has shards goes on with them.
-    pub(super) fn on_refused(&mut self, turn: &mut Turn<'_>, why: &Arc<str>) {
+    pub fn on_refused(&mut self, turn: &mut Turn<'_>, why: &Arc<str>) {
         for (_, mut member) in self.members.extract_if(.., |_, member| !member.has_shards()) {
             member.answers.refuse(turn, ShardReply::Refused(why.clone()));
             member.end(turn);

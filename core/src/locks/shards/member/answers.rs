@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::admission::Admission;
-use super::member::Member;
-use super::reply;
+use super::Member;
+use super::membership::Admission;
 use crate::locks::ids::Ticket;
 use crate::locks::messages::{LockNotice, REPLY_TIMEOUT, UnknownReason};
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::{ListParameters, ListVersion, SHARED_OWNER, ShardList, ShardReply};
+use crate::locks::shards::reply;
 use crate::protections::Protection;
 use crate::time::Instant;
 
@@ -20,19 +20,19 @@ const GATHER_FIRST: Duration = Duration::from_secs(1);
 const OVERLAPS_MAX: u8 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Answers {
+pub struct Answers {
     /// The number of the last answer's version.
     version: Option<u64>,
-    pub(super) change: ListChange,
+    pub change: ListChange,
     waiting: Option<Waiting>,
     /// How many requests in a row have arrived while another one waited.
     overlaps: u8,
     /// The owner has sent `stopped`. Without that, nothing shows whether its work goes on.
-    pub(super) reports_stops: bool,
+    pub reports_stops: bool,
     /// When half of the last answer's validity has passed.
     half_at: Instant,
     /// When the last valid answer ends.
-    pub(super) promised_until: Instant,
+    pub promised_until: Instant,
     /// When the member ends if its owner stays silent.
     kept_until: Instant,
     first_asked: Instant,
@@ -41,7 +41,7 @@ pub(super) struct Answers {
 
 /// How the list differs from the last answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum ListChange {
+pub enum ListChange {
     Nothing,
     /// The owner must be told at this time, even if more shards follow.
     Gain(Instant),
@@ -57,7 +57,7 @@ struct Waiting {
 }
 
 impl Answers {
-    pub(super) const fn new(now: Instant) -> Self {
+    pub const fn new(now: Instant) -> Self {
         Self {
             version: None,
             change: ListChange::Nothing,
@@ -72,24 +72,24 @@ impl Answers {
         }
     }
 
-    pub(super) fn on_gain(&mut self, now: Instant) {
+    pub fn on_gain(&mut self, now: Instant) {
         if self.change == ListChange::Nothing {
             self.change = ListChange::Gain(now.after(GATHER));
         }
     }
 
-    pub(super) const fn on_admitted(&mut self, now: Instant) {
+    pub const fn on_admitted(&mut self, now: Instant) {
         if self.version.is_none() {
             self.change = ListChange::Gain(now.after(GATHER_FIRST));
         }
     }
 
-    pub(super) fn on_cancel(&mut self, ticket: Ticket) {
+    pub fn on_cancel(&mut self, ticket: Ticket) {
         self.waiting.take_if(|waiting| waiting.ticket == ticket);
     }
 
     /// Gives the request that waits, if there is one, a reply without a list.
-    pub(super) fn refuse(&mut self, turn: &mut Turn<'_>, refusal: ShardReply) {
+    pub fn refuse(&mut self, turn: &mut Turn<'_>, refusal: ShardReply) {
         if let Some(waiting) = self.waiting.take() {
             self.kept_until = self.kept_until.max(turn.now.boot.after(waiting.valid_for));
             reply(turn, waiting.ticket, refusal);
@@ -97,25 +97,19 @@ impl Answers {
     }
 
     /// When the member ends. It does not while a request waits.
-    pub(super) fn silent_at(&self) -> Option<Instant> {
+    pub fn silent_at(&self) -> Option<Instant> {
         let promised_until = Some(self.promised_until).filter(|_| !Protection::NoAnswerWait.is_off());
         self.waiting.is_none().then(|| promised_until.map_or(self.kept_until, |until| until.max(self.kept_until)))
     }
 
     /// For how long its owner has asked.
-    pub(super) const fn life(&self) -> Duration {
+    pub const fn life(&self) -> Duration {
         self.last_asked.since(self.first_asked)
     }
 }
 
 impl Member {
-    pub(super) fn on_request(
-        &mut self,
-        turn: &mut Turn<'_>,
-        versions: &mut u64,
-        ticket: Ticket,
-        parameters: ListParameters,
-    ) {
+    pub fn on_request(&mut self, turn: &mut Turn<'_>, versions: &mut u64, ticket: Ticket, parameters: ListParameters) {
         let now = turn.now.boot;
         self.answers.overlaps = self.answers.waiting.map_or(0, |_| self.answers.overlaps.saturating_add(1));
         if self.answers.overlaps >= OVERLAPS_MAX {
@@ -147,7 +141,7 @@ impl Member {
     }
 
     /// When the request that waits is answered. `is_planned`: the member has started all claims that it can start.
-    pub(super) fn answer_at(&self, turn: &Turn<'_>, is_planned: bool) -> Option<Instant> {
+    pub fn answer_at(&self, turn: &Turn<'_>, is_planned: bool) -> Option<Instant> {
         let Answers { version, change, waiting, .. } = self.answers;
         let Waiting { arrived, deadline, .. } = waiting?;
         Some(match (change, self.admission) {
@@ -167,7 +161,7 @@ impl Member {
     }
 
     /// Answers the request that waits, if there is one.
-    pub(super) fn answer(&mut self, turn: &mut Turn<'_>, versions: &mut u64) {
+    pub fn answer(&mut self, turn: &mut Turn<'_>, versions: &mut u64) {
         let Some(Waiting { ticket, valid_for, arrived, .. }) = self.answers.waiting else { return };
         let promised = match self.right(turn) {
             Ok(right) => right.min(valid_for),
@@ -227,7 +221,7 @@ impl Member {
             .ok_or(UnknownReason::Jeopardy)
     }
 
-    pub(super) fn right_of_membership(&self, turn: &Turn<'_>) -> Duration {
+    pub fn right_of_membership(&self, turn: &Turn<'_>) -> Duration {
         let Admission::Admitted(membership) = self.admission else { return Duration::ZERO };
         turn.right(&self.group.members().slot(membership.index), membership.token)
     }

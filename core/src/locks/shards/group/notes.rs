@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::admission::Admission;
-use super::group::Group;
-use super::member::{Member, give_up};
+use super::Group;
 use crate::locks::calls::Purpose;
 use crate::locks::member_records::{Failing, MemberState, Note};
 use crate::locks::name::Progress;
 use crate::locks::names::Turn;
+use crate::locks::shards::member::{Admission, Member, give_up};
 use crate::protections::Protection;
 use crate::time::Instant;
 

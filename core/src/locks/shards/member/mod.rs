@@ -1,16 +1,20 @@
 //! One owner in one group: the shards that it has, gets and gives up.
 
+mod answers;
+mod membership;
+mod stopping;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::admission::Admission;
-use super::answers::{Answers, ListChange};
+use self::answers::{Answers, ListChange};
+pub use self::membership::Admission;
+use self::stopping::Stopping;
 use super::balance::Weights;
-use super::quotas::Yielding;
-use super::stopping::Stopping;
+use super::places::Places;
 use crate::ids::Revision;
 use crate::locks::calls::Purpose;
-use crate::locks::ids::{GroupName, LockName};
+use crate::locks::ids::{GroupName, LockName, SessionId};
 use crate::locks::messages::LockNotice;
 use crate::locks::name::{Name, Progress};
 use crate::locks::names::Turn;
@@ -18,40 +22,48 @@ use crate::protections::Protection;
 use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Member {
-    pub(super) group: GroupName,
-    pub(super) of: u16,
-    pub(super) admission: Admission,
+pub struct Member {
+    pub group: GroupName,
+    pub of: u16,
+    pub admission: Admission,
     /// How many shards it should have.
-    pub(super) quota: usize,
+    pub quota: usize,
     /// The shards of its next answer.
-    pub(super) shards: BTreeMap<u16, Shard>,
-    pub(super) claiming: BTreeSet<u16>,
+    pub shards: BTreeMap<u16, Shard>,
+    pub claiming: BTreeSet<u16>,
     /// It claims these when their owners have released them.
-    pub(super) awaited: BTreeSet<u16>,
+    pub awaited: BTreeSet<u16>,
     /// The shards that were released while it joined. Others can learn of it sooner than it is admitted.
-    pub(super) freed: BTreeSet<u16>,
+    pub freed: BTreeSet<u16>,
     /// Oldest first.
-    pub(super) stopping: Vec<Stopping>,
+    pub stopping: Vec<Stopping>,
     /// From its owner's last request.
-    pub(super) stop_within: Option<Duration>,
+    pub stop_within: Option<Duration>,
     /// From its owner's last request.
     failing: BTreeSet<u16>,
     /// Its owner has sent `leaving`, or the process stops.
-    pub(super) leaves_since: Option<Instant>,
-    pub(super) yielding: Yielding,
-    pub(super) answers: Answers,
+    pub leaves_since: Option<Instant>,
+    pub yielding: Yielding,
+    pub answers: Answers,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Shard {
-    pub(super) token: Revision,
+pub struct Shard {
+    pub token: Revision,
     /// An answer has listed it.
-    pub(super) is_known: bool,
+    pub is_known: bool,
+}
+
+/// Whether a member leaves its shards to healthy ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Yielding {
+    No,
+    From(Instant),
+    Now,
 }
 
 impl Member {
-    pub(super) fn new(group: GroupName, of: u16, admission: Admission, now: Instant) -> Self {
+    pub fn new(group: GroupName, of: u16, admission: Admission, now: Instant) -> Self {
         Self {
             group,
             of,
@@ -70,24 +82,30 @@ impl Member {
         }
     }
 
+    /// Its place among the members that get a share. `session` is that of this process.
+    pub fn place(&self, session: Option<SessionId>, places: &Places) -> Option<usize> {
+        let Admission::Admitted(membership) = self.admission else { return None };
+        places.get((session?, membership.index))
+    }
+
     /// Whether its owner may be working on a shard.
-    pub(super) fn has_shards(&self) -> bool {
+    pub fn has_shards(&self) -> bool {
         !self.shards.is_empty() || !self.stopping.is_empty()
     }
 
     /// Whether it gives up all its shards, and then its membership.
-    pub(super) fn withdraws(&self) -> bool {
+    pub fn withdraws(&self) -> bool {
         self.leaves_since.is_some() || self.yielding == Yielding::Now
     }
 
     /// All terms that it has not released.
-    pub(super) fn terms(&self) -> impl Iterator<Item = (u16, Revision)> {
+    pub fn terms(&self) -> impl Iterator<Item = (u16, Revision)> {
         let stopping = self.stopping.iter().flat_map(|stopping| stopping.terms.iter().copied());
         self.shards.iter().map(|(index, shard)| (*index, shard.token)).chain(stopping)
     }
 
     /// Claims a shard that it awaits, unless a member of this process still has it.
-    pub(super) fn on_free(&mut self, turn: &mut Turn<'_>, index: u16) {
+    pub fn on_free(&mut self, turn: &mut Turn<'_>, index: u16) {
         let slot = self.group.shards().slot(index);
         if let Admission::Admitted(membership) = self.admission
             && self.shards.len() + self.claiming.len() < self.quota
@@ -100,7 +118,7 @@ impl Member {
     }
 
     /// Claims each shard that is released, until it has enough.
-    pub(super) fn await_any(&mut self, turn: &mut Turn<'_>) {
+    pub fn await_any(&mut self, turn: &mut Turn<'_>) {
         self.awaited = (0..self.of).collect();
         for index in std::mem::take(&mut self.freed) {
             self.on_free(turn, index);
@@ -108,7 +126,7 @@ impl Member {
     }
 
     /// Returns whether it has lost the shard, or has failed to get it.
-    pub(super) fn on_shard_change(&mut self, turn: &mut Turn<'_>, index: u16) -> bool {
+    pub fn on_shard_change(&mut self, turn: &mut Turn<'_>, index: u16) -> bool {
         let slot = self.group.shards().slot(index);
         let progress = turn.progress(&slot);
         if self.shards.get(&index).is_some_and(|shard| progress != Progress::Held(shard.token)) {
@@ -133,7 +151,7 @@ impl Member {
     }
 
     /// Ends the claims of the shards that it should not get any more.
-    pub(super) fn stop_claiming(&mut self, turn: &mut Turn<'_>, is_still_wanted: impl Fn(u16) -> bool) {
+    pub fn stop_claiming(&mut self, turn: &mut Turn<'_>, is_still_wanted: impl Fn(u16) -> bool) {
         self.awaited.clear();
         let shards = self.group.shards();
         for index in self.claiming.extract_if(.., |index| !is_still_wanted(*index)) {
@@ -142,7 +160,7 @@ impl Member {
     }
 
     /// Leaves the shards above this number out of its answers, those that [`assign`](super::assign) expects.
-    pub(super) fn set_quota(&mut self, turn: &mut Turn<'_>, quota: usize, weights: Weights) {
+    pub fn set_quota(&mut self, turn: &mut Turn<'_>, quota: usize, weights: Weights) {
         self.quota = quota;
         if self.shards.len() >= quota {
             self.stop_claiming(turn, |_| false);
@@ -166,23 +184,23 @@ impl Member {
         }
     }
 
-    pub(super) fn stop_all(&mut self, turn: &mut Turn<'_>) {
+    pub fn stop_all(&mut self, turn: &mut Turn<'_>) {
         self.set_quota(turn, 0, Weights::ByIndex);
     }
 
     /// It never gets a shard again.
-    pub(super) fn begin_to_leave(&mut self, turn: &mut Turn<'_>) {
+    pub fn begin_to_leave(&mut self, turn: &mut Turn<'_>) {
         self.leaves_since.get_or_insert(turn.now.boot);
         self.stop_all(turn);
     }
 
     /// Those of its shards that its owner has reported. Sorted.
-    pub(super) fn failing(&self) -> impl Iterator<Item = u16> {
+    pub fn failing(&self) -> impl Iterator<Item = u16> {
         let is_stopping = |index| self.stopping.iter().flat_map(|it| &it.terms).any(|(its, _)| *its == index);
         self.failing.iter().copied().filter(move |index| self.shards.contains_key(index) || is_stopping(*index))
     }
 
-    pub(super) fn on_failing(&mut self, turn: &mut Turn<'_>, reported: BTreeSet<u16>) {
+    pub fn on_failing(&mut self, turn: &mut Turn<'_>, reported: BTreeSet<u16>) {
         let before = std::mem::replace(&mut self.failing, reported);
         if self.failing().any(|index| !before.contains(&index)) {
             turn.cx.tell(LockNotice::ShardsFailing(self.group.clone(), self.failing().collect()));
@@ -190,7 +208,7 @@ impl Member {
     }
 
     /// Releases everything, and returns the shards. The membership goes first, so the others plan while the rest follows.
-    pub(super) fn end(mut self, turn: &mut Turn<'_>) -> Vec<u16> {
+    pub fn end(mut self, turn: &mut Turn<'_>) -> Vec<u16> {
         self.release_membership(turn);
         self.stop_claiming(turn, |_| false);
         release(turn, &self.group.shards(), self.terms())
@@ -198,18 +216,14 @@ impl Member {
 }
 
 /// Ends a claim of which no owner has learned. It may just have succeeded.
-pub(super) fn give_up(name: &mut Name) {
+pub fn give_up(name: &mut Name) {
     name.stop_claiming();
     if let Progress::Held(token) = name.progress() {
         name.end_term(token);
     }
 }
 
-pub(super) fn release(
-    turn: &mut Turn<'_>,
-    shards: &LockName,
-    terms: impl Iterator<Item = (u16, Revision)>,
-) -> Vec<u16> {
+pub fn release(turn: &mut Turn<'_>, shards: &LockName, terms: impl Iterator<Item = (u16, Revision)>) -> Vec<u16> {
     let release = |(index, token)| {
         turn.update(&shards.slot(index), |name, _| name.end_term(token));
         index

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::member::{Member, release};
+use super::{Member, release};
 use crate::ids::Revision;
 use crate::locks::messages::LockNotice;
 use crate::locks::names::Turn;
@@ -13,18 +13,18 @@ use crate::time::Instant;
 
 /// Terms that began to stop together. No further answer has them under `shards`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Stopping {
-    pub(super) terms: Vec<(u16, Revision)>,
+pub struct Stopping {
+    pub terms: Vec<(u16, Revision)>,
     /// When they are released. The last answer that lists them has ended by then.
-    pub(super) until: Instant,
+    pub until: Instant,
     /// When `stop_within` is over.
     deadline: Option<Instant>,
     /// The number of the first version without them.
-    pub(super) left_out_in: Option<u64>,
+    pub left_out_in: Option<u64>,
 }
 
 impl Stopping {
-    pub(super) const fn new(terms: Vec<(u16, Revision)>, until: Instant, deadline: Option<Instant>) -> Self {
+    pub const fn new(terms: Vec<(u16, Revision)>, until: Instant, deadline: Option<Instant>) -> Self {
         Self { terms, until, deadline, left_out_in: None }
     }
 
@@ -38,7 +38,7 @@ impl Stopping {
 
 impl Member {
     /// The owner has stopped the work that this version has left out, except that of the `busy` shards.
-    pub(super) fn on_stopped(&mut self, now: Instant, version: u64, busy: &BTreeSet<u16>) {
+    pub fn on_stopped(&mut self, now: Instant, version: u64, busy: &BTreeSet<u16>) {
         let mut stopped = Vec::new();
         for stopping in &mut self.stopping {
             if stopping.left_out_in.is_some_and(|first| first <= version) || Protection::NoStoppedVersion.is_off() {
@@ -51,7 +51,7 @@ impl Member {
     }
 
     /// `stop_within` counts from now for the shards that stop already. A sidecar can get SIGTERM just before its owner does.
-    pub(super) fn restart_deadlines(&mut self, now: Instant) {
+    pub fn restart_deadlines(&mut self, now: Instant) {
         let deadline = self.stop_within.map(|time| now.after(time));
         for stopping in self.stopping.iter_mut().filter(|stopping| now < stopping.until) {
             stopping.deadline = stopping.deadline.max(deadline);
@@ -59,7 +59,7 @@ impl Member {
     }
 
     /// The owner lives, so the shards whose work has not stopped stay its own for another `valid_for`.
-    pub(super) fn keep_stopping(&mut self, turn: &Turn<'_>, valid_for: Duration) {
+    pub fn keep_stopping(&mut self, turn: &Turn<'_>, valid_for: Duration) {
         let waits_anyway = self.answers.reports_stops && !turn.cx.is_running();
         for stopping in self.stopping.iter_mut().filter(|_| !Protection::NoStopWithin.is_off()) {
             stopping.until = stopping.kept_until(turn, valid_for, waits_anyway);
@@ -67,7 +67,7 @@ impl Member {
     }
 
     /// The field `stopping` of an answer that is valid for this long.
-    pub(super) fn list_stopping(&self, turn: &Turn<'_>, valid_for: Duration) -> Vec<StoppingShard> {
+    pub fn list_stopping(&self, turn: &Turn<'_>, valid_for: Duration) -> Vec<StoppingShard> {
         let (shards, most) = (self.group.shards(), valid_for.min(self.right_of_membership(turn)));
         let mut listed = Vec::new();
         for stopping in self.stopping.iter().filter(|stopping| stopping.deadline.is_some()) {
@@ -85,12 +85,12 @@ impl Member {
     }
 
     /// Whether no answer that lists a shard is valid any more.
-    pub(super) fn has_stopped(&self, now: Instant) -> bool {
+    pub fn has_stopped(&self, now: Instant) -> bool {
         self.shards.is_empty() && self.stopping.iter().all(|stopping| stopping.until <= now)
     }
 
     /// Releases the shards whose work has stopped, or whose time is over. Returns them.
-    pub(super) fn release_stopped(&mut self, turn: &mut Turn<'_>) -> Vec<u16> {
+    pub fn release_stopped(&mut self, turn: &mut Turn<'_>) -> Vec<u16> {
         let now = turn.now.boot;
         let over: Vec<_> = self.stopping.extract_if(.., |stopping| stopping.until <= now).collect();
         for overdue in over.iter().filter(|stopping| stopping.deadline.is_some_and(|at| at <= now)) {

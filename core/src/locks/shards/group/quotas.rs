@@ -3,28 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::admission::Admission;
-use super::balance::quota;
-use super::forecast::Stage;
-use super::group::Group;
-use super::places::Live;
+use super::Group;
 use crate::locks::member_records::MemberState;
 use crate::locks::messages::LockNotice;
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::NoShare;
-use crate::time::Instant;
+use crate::locks::shards::balance::quota;
+use crate::locks::shards::member::{Admission, Yielding};
+use crate::locks::shards::places::Live;
+use crate::locks::shards::table::Stage;
 
 /// A fault that hits all replicas makes them unhealthy one probe apart, which by default is 2 s. Without this delay the
 /// last one would get all shards.
 const YIELD_DELAY: Duration = Duration::from_secs(3);
-
-/// Whether a member leaves its shards to healthy ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Yielding {
-    No,
-    From(Instant),
-    Now,
-}
 
 impl Group {
     /// Returns whether the places have changed.
@@ -50,7 +41,7 @@ impl Group {
         let others_work = self.places.members.iter().any(|(session, _)| Some(*session) != me);
         let (now, mut begins) = (turn.now.boot, false);
         for member in self.members.values_mut() {
-            let has_no_place = is_old_plan || self.places.of(me, member).is_none();
+            let has_no_place = is_old_plan || member.place(me, &self.places).is_none();
             let is_admitted = matches!(member.admission, Admission::Admitted(_));
             let must_yield = !turn.cx.is_healthy && is_admitted && others_work && has_no_place;
             member.yielding = match member.yielding {
@@ -78,7 +69,7 @@ impl Group {
         let (places, now, me) = (&self.places, turn.now.boot, turn.cx.session.id());
         let mut needs_plan = false;
         for member in self.members.values_mut().filter(|member| !matches!(member.yielding, Yielding::From(_))) {
-            let Some(place) = places.of(me, member).filter(|_| !member.withdraws()) else {
+            let Some(place) = member.place(me, places).filter(|_| !member.withdraws()) else {
                 // Its note is about to be replaced, or those of the other members here are not written yet.
                 let id = me.zip(member.admission.index());
                 let is_noted = |live: &Live| Some(live.id) == id && live.state == Some(MemberState::Unhealthy);
@@ -126,7 +117,7 @@ impl Group {
         let Some(forecast) = self.reads.forecast.take() else { return };
         // All claims end first, because a shard can pass from one member here to another.
         for member in self.members.values_mut() {
-            let place = self.places.of(turn.cx.session.id(), member).filter(|_| member.quota > 0);
+            let place = member.place(turn.cx.session.id(), &self.places).filter(|_| member.quota > 0);
             let its = forecast.shards().filter(|(_, shard)| Some(shard.place) == place).map(|(index, _)| index);
             let due: BTreeSet<_> = its.filter(|index| !member.shards.contains_key(index)).collect();
             member.stop_claiming(turn, |index| due.contains(&index));

@@ -4,14 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::forecast::Forecast;
-use super::group::Group;
-use super::pace::Pace;
+use super::Group;
 use crate::locks::calls::PeerOperation::ListSessions;
 use crate::locks::calls::{Answer, Claim, Failure, LISTED_MAX, Operation, SessionRecord, Subject};
 use crate::locks::ids::{SLOTS_MAX, SessionId, Slot};
 use crate::locks::messages::LockNotice;
 use crate::locks::names::Turn;
+use crate::locks::shards::pace::Pace;
+use crate::locks::shards::table::Forecast;
 use crate::records::Stored;
 use crate::time::Instant;
 
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PATIENCE_MIN: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Reads {
+pub struct Reads {
     step: Step,
     /// The session that sent the open call. The answer counts only while it does.
     call: Option<SessionId>,
@@ -40,23 +40,23 @@ pub(super) struct Reads {
     follows_report: bool,
     /// After a failure the next round goes on with it, so a slow store still makes progress.
     table: Option<Table>,
-    pub(super) forecast: Option<Forecast>,
+    pub forecast: Option<Forecast>,
     /// While members claim without a read of the shards: when a shard was last released or claimed.
-    pub(super) progress_at: Option<Instant>,
+    pub progress_at: Option<Instant>,
     pause_until: Instant,
     /// After the last failure. It doubles until a round succeeds, because reads that time out still load the store.
     pause: Duration,
     /// When the members were read last.
-    pub(super) answered_at: Option<Instant>,
+    pub answered_at: Option<Instant>,
     /// What that read has shown.
-    pub(super) members: Vec<(Slot, Stored<Claim>)>,
+    pub members: Vec<(Slot, Stored<Claim>)>,
     /// The other sessions that have had a membership or a shard since the last plan.
-    pub(super) sessions: BTreeMap<SessionId, Followed>,
+    pub sessions: BTreeMap<SessionId, Followed>,
 }
 
 /// What the last list has shown of a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) enum Followed {
+pub enum Followed {
     #[default]
     Alive,
     Overdue,
@@ -73,18 +73,18 @@ enum Step {
 
 /// The shards of a group, as far as they are read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Table {
-    pub(super) of: u16,
-    pub(super) began: Instant,
+pub struct Table {
+    pub of: u16,
+    pub began: Instant,
     /// The first shard that is not read yet.
     next: u16,
-    pub(super) claims: BTreeMap<u16, Stored<Claim>>,
+    pub claims: BTreeMap<u16, Stored<Claim>>,
     /// The watch has reported these meanwhile. A report can be newer than the read.
-    pub(super) released: BTreeSet<u16>,
+    pub released: BTreeSet<u16>,
 }
 
 impl Reads {
-    pub(super) const fn new() -> Self {
+    pub const fn new() -> Self {
         let at = Instant::from_nanos(0);
         Self {
             step: Step::Members,
@@ -107,45 +107,45 @@ impl Reads {
         }
     }
 
-    pub(super) fn members_by(&mut self, at: Instant) {
+    pub fn members_by(&mut self, at: Instant) {
         self.members_at = self.members_at.min(at);
     }
 
-    pub(super) fn table_by(&mut self, at: Instant) {
+    pub fn table_by(&mut self, at: Instant) {
         self.table_at = self.table_at.min(at);
     }
 
     /// The watch has reported a membership or a note.
-    pub(super) fn on_report(&mut self, turn: &Turn<'_>) {
+    pub fn on_report(&mut self, turn: &Turn<'_>) {
         self.members_by(self.pace.allows(turn.now.boot));
         self.has_report = true;
     }
 
     /// How long another process may need to learn of a free shard, and to claim it.
-    pub(super) fn patience(&self, turn: &Turn<'_>) -> Duration {
+    pub fn patience(&self, turn: &Turn<'_>) -> Duration {
         let to_learn = if turn.cx.watch.has_begun() { self.pace.gap } else { POLL_INTERVAL };
         to_learn + PATIENCE_MIN.max(turn.cx.settings.timings.keepalive_interval() / 5)
     }
 
-    pub(super) const fn on_death(&mut self) {
+    pub const fn on_death(&mut self) {
         self.is_review_urgent = true;
     }
 
-    pub(super) fn on_change(&mut self, turn: &Turn<'_>) {
+    pub fn on_change(&mut self, turn: &Turn<'_>) {
         let interval = turn.cx.settings.timings.keepalive_interval();
         let delay = if self.is_review_urgent { interval.min(self.patience(turn) / 2) } else { interval };
         self.review_at = Some(turn.now.boot.after(delay));
     }
 
-    pub(super) fn has_ended(&self, session: SessionId) -> bool {
+    pub fn has_ended(&self, session: SessionId) -> bool {
         self.sessions.get(&session) == Some(&Followed::Ended)
     }
 
-    pub(super) fn is_overdue(&self, session: SessionId) -> bool {
+    pub fn is_overdue(&self, session: SessionId) -> bool {
         self.sessions.get(&session) == Some(&Followed::Overdue)
     }
 
-    pub(super) const fn awaits_review(&self) -> bool {
+    pub const fn awaits_review(&self) -> bool {
         self.review_at.is_some()
     }
 
@@ -154,39 +154,39 @@ impl Reads {
     }
 
     /// Nothing that was read before counts.
-    pub(super) fn forget(&mut self, now: Instant) {
+    pub fn forget(&mut self, now: Instant) {
         *self = Self { call: self.call, pause_until: now, ..Self::new() };
     }
 
     /// The members that were read name an earlier session of this process. The shards need not be read again.
-    pub(super) fn begin_again(&mut self, now: Instant) {
+    pub fn begin_again(&mut self, now: Instant) {
         self.step = Step::Members;
         self.members_by(now);
     }
 
-    pub(super) const fn is_open(&self) -> bool {
+    pub const fn is_open(&self) -> bool {
         self.call.is_some()
     }
 
     /// Whether a new plan follows soon.
-    pub(super) fn will_plan(&self, now: Instant) -> bool {
+    pub fn will_plan(&self, now: Instant) -> bool {
         self.table_due() <= now || self.table.is_some()
     }
 
     /// Puts off the read of the shards.
-    pub(super) fn wait_for_releases(&mut self, turn: &Turn<'_>) {
+    pub fn wait_for_releases(&mut self, turn: &Turn<'_>) {
         (self.table_at, self.progress_at) = (turn.now.boot.after(TABLE_INTERVAL), Some(turn.now.boot));
         self.on_change(turn);
     }
 
-    pub(super) fn on_progress(&mut self, turn: &Turn<'_>) {
+    pub fn on_progress(&mut self, turn: &Turn<'_>) {
         self.progress_at = self.progress_at.and(Some(turn.now.boot));
         if self.is_review_urgent {
             self.on_change(turn);
         }
     }
 
-    pub(super) fn on_shard_released(&mut self, now: Instant, index: u16) {
+    pub fn on_shard_released(&mut self, now: Instant, index: u16) {
         if let Some(forecast) = &mut self.forecast {
             forecast.on_released(index);
             // If a member here still lacks shards after that, its plan may be outdated. It must know before others doubt it.
@@ -230,7 +230,7 @@ impl Group {
     }
 
     /// Asks for a read if a member has waited in vain without one. Otherwise returns when it will.
-    pub(super) fn check_progress(&mut self, turn: &Turn<'_>) -> Option<Instant> {
+    pub fn check_progress(&mut self, turn: &Turn<'_>) -> Option<Instant> {
         let wait = turn.cx.settings.store.limits.poll_interval.min(self.reads.patience(turn) / 2);
         let at = self.reads.progress_at?.after(wait);
         let lacks_shards = self.members.values().any(|member| member.shards.len() < member.quota);
@@ -245,7 +245,7 @@ impl Group {
     }
 
     /// Sends the next read if it is due. Otherwise returns when it will be.
-    pub(super) fn read(&mut self, turn: &mut Turn<'_>) -> Option<Instant> {
+    pub fn read(&mut self, turn: &mut Turn<'_>) -> Option<Instant> {
         let is_joining = self.is_joining();
         let (now, cx, reads) = (turn.now.boot, &mut *turn.cx, &mut self.reads);
         // Until a new server allows claims, members may still write their records again.
@@ -280,7 +280,7 @@ impl Group {
         None
     }
 
-    pub(super) fn on_result(&mut self, turn: &mut Turn<'_>, result: Result<Answer, Failure>) {
+    pub fn on_result(&mut self, turn: &mut Turn<'_>, result: Result<Answer, Failure>) {
         let now = turn.now.boot;
         let Some(me) = self.reads.call.take().filter(|me| Some(*me) == turn.cx.session.id()) else { return };
         match (std::mem::replace(&mut self.reads.step, Step::Members), result) {
@@ -343,7 +343,7 @@ impl Group {
     }
 
     /// Returns whether one of these sessions is new. etcd deletes the claims of those that end, so there it does nothing.
-    pub(super) fn follow(&mut self, turn: &Turn<'_>, sessions: impl Iterator<Item = SessionId>) -> bool {
+    pub fn follow(&mut self, turn: &Turn<'_>, sessions: impl Iterator<Item = SessionId>) -> bool {
         let known = self.reads.sessions.len();
         for id in sessions.filter(|_| !turn.cx.settings.store.ends_sessions()) {
             self.reads.sessions.entry(id).or_default();
@@ -373,7 +373,7 @@ impl Group {
         self.on_sessions_ended(turn, ended);
     }
 
-    pub(super) fn on_sessions_ended(&mut self, turn: &mut Turn<'_>, ended: impl IntoIterator<Item = SessionId>) {
+    pub fn on_sessions_ended(&mut self, turn: &mut Turn<'_>, ended: impl IntoIterator<Item = SessionId>) {
         let end = |session: &mut Followed| std::mem::replace(session, Followed::Ended) != Followed::Ended;
         let mark = |id: &SessionId| self.reads.sessions.get_mut(id).is_some_and(end);
         let is_news = ended.into_iter().filter(mark).count() > 0;

@@ -2,12 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::admission::Admission;
-use super::balance::assign;
-use super::doubts::Lag;
-use super::forecast::{Expected, Forecast, Stage};
-use super::group::Group;
-use super::places::MemberId;
+use super::Group;
 use super::reads::Table;
 use crate::ids::Revision;
 use crate::locks::calls::Claim;
@@ -15,6 +10,11 @@ use crate::locks::ids::SessionId;
 use crate::locks::messages::LockNotice;
 use crate::locks::name::Progress;
 use crate::locks::names::Turn;
+use crate::locks::shards::balance::assign;
+use crate::locks::shards::doubts::Lag;
+use crate::locks::shards::member::Admission;
+use crate::locks::shards::places::MemberId;
+use crate::locks::shards::table::{Expected, Forecast, Stage};
 use crate::time::Instant;
 
 /// Who has a shard.
