@@ -110,13 +110,15 @@ profile=default node_profile=node
 if [[ $part == soak ]]; then
   profile=soak node_profile=node-soak
   export BELLWETHER_CLUSTER_IPV6=1
+  # A long test of the core is marked as ignored, so that a plain `cargo test` leaves it out.
+  set -- --run-ignored all "$@"
 fi
 readonly tools profile node_profile
 with_tools() { scripts/tools.sh with protoc nextest "${tools[@]}" -- "$@"; }
 
 work=$(mktemp -d)
 readonly work
-export SKIPPED_TESTS=$work/skipped
+export SKIPPED_TESTS=$work/skipped POSTGRES_TEMPLATE=$work/postgres
 touch "$SKIPPED_TESTS" "$work/not-started"
 # The background job, while there is one. It has its own process group, so that all its processes end with this script.
 job=

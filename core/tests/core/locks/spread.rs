@@ -82,6 +82,7 @@ mod soak {
     use super::*;
 
     #[test]
+    #[ignore = "it takes minutes; `make soak` runs it"]
     fn a_thousand_members_cost_fifteen_times_the_reads_of_a_hundred_at_most() {
         for kind in [StoreKind::Etcd, StoreKind::Postgres] {
             let [few, many] = [100, 1000].map(|members| cost_of_a_cold_start(kind, members, 1024));

@@ -17,6 +17,7 @@ use crate::process::{Process, children_of, stat_of};
 use crate::tools::run_command;
 use crate::{Proxy, secrets, wait_for};
 
+mod data;
 mod folder;
 mod pgbouncer;
 mod replica;
@@ -83,9 +84,7 @@ impl Postgres {
     /// When it does not start, with its log.
     pub fn start_with(options: &PostgresOptions) -> Result<Self> {
         let mut server = Self::without_data()?;
-        let mut initdb = server.program("initdb");
-        initdb.args(["--no-locale", "--encoding=UTF8", "--username=postgres", "--no-sync", "--wal-segsize=1", "data"]);
-        run_command(initdb, "").context("this needs PostgreSQL: run it with `scripts/tools.sh with postgres -- …`")?;
+        server.create_data()?;
 
         let mut settings = vec![SETTINGS];
         if let Some(issued) = options.tls {
