@@ -20,32 +20,39 @@ const TAKE_OVER: [&str; 6] = ["nightly", "--every", "24h", "--lease-ttl", TTL, "
 /// Writes the number of the start and the time, every 20 ms.
 const WORK: &str = "while :; do echo \"$0 $BELLWETHER_START $(date +%s%N)\" >>\"$BOOK\"; sleep 0.02; done";
 
-/// The store is new, so the starts also race to create its table.
-#[tokio::test]
-async fn with_every_lock_one_of_five_racing_starts_runs_the_command_and_the_others_print_nothing() -> Result<()> {
+/// The store must be new, so that the starts also race to create its table.
+pub fn one_of_five_racing_starts_runs_the_command_and_the_others_print_nothing(
+    fixture: &OnceFixture,
+    lock: Lock,
+) -> Result<()> {
     let schedule = (Timestamp::now() - SignedDuration::from_hours(1)).strftime("%M %H * * *").to_string();
-    let job = ["nightly", "--schedule", &schedule, "--timezone", "UTC", "--election", "test"];
+    let job = ["race", "--schedule", &schedule, "--timezone", "UTC", "--election", "test"];
     let command = ["--", "/bin/sh", "-c", "echo $BELLWETHER_JOB $BELLWETHER_START"];
-    for lock in Lock::ALL {
-        let fixture = OnceFixture::on(lock).await?;
-        let start = || {
-            let mut line = once(&[&job[..], &fixture.store.arguments(), &command].concat());
-            line.env_clear().current_dir("/");
-            finish(line)
-        };
-        let mut outcomes = thread::scope(|scope| {
-            let starts = [(); 5].map(|()| scope.spawn(start));
-            starts.into_iter().map(|start| start.join().expect("the thread does not panic")).collect::<Result<Vec<_>>>()
-        })?;
-        outcomes.sort();
-        outcomes[4].2 = without_advice_on_etcd(&outcomes[4].2);
-        let expected = ["", "", "", "", "nightly 1\n"].map(|output| (0, output.to_owned(), String::new()));
-        assert_eq!(outcomes, expected, "{lock:?}");
-        assert_eq!(start()?, expected[0], "{lock:?}: a start after the run");
+    let start = || {
+        let mut line = once(&[&job[..], &fixture.store.arguments(), &command].concat());
+        line.env_clear().current_dir("/");
+        finish(line)
+    };
+    let mut outcomes = thread::scope(|scope| {
+        let starts = [(); 5].map(|()| scope.spawn(start));
+        starts.into_iter().map(|start| start.join().expect("the thread does not panic")).collect::<Result<Vec<_>>>()
+    })?;
+    outcomes.sort();
+    outcomes[4].2 = without_advice_on_etcd(&outcomes[4].2);
+    let expected = ["", "", "", "", "race 1\n"].map(|output| (0, output.to_owned(), String::new()));
+    ensure!(outcomes == expected, "{outcomes:?}");
+    let late = start()?;
+    ensure!(late == expected[0], "a start after the run: {late:?}");
+    if lock == Lock::Postgres {
+        let rows = fixture.store.postgres()?.sql("SELECT job, record->>'state' FROM bellwether")?;
+        ensure!(rows == "race|ended", "{rows}");
+    }
+    if lock == Lock::Lease {
         // These names differ only in characters that the name of a Lease cannot have.
         for name in ["a-b-c", "a_b-c", "a-b_c", "a__-c"] {
             let start = || finish(fixture.crontab("a", &[name, "--every", "24h"], "echo $BELLWETHER_JOB"));
-            assert_eq!((start()?.1, start()?.1), (format!("{name}\n"), String::new()), "{lock:?}");
+            let printed = (start()?.1, start()?.1);
+            ensure!(printed == (format!("{name}\n"), String::new()), "{name}: {printed:?}");
         }
     }
     Ok(())

@@ -3,6 +3,7 @@
 
 mod commands;
 mod crontabs;
+mod every_store;
 mod faults;
 mod fixture;
 mod group;

@@ -10,7 +10,6 @@ use axum::http::{StatusCode, Uri};
 use jiff::{SignedDuration, Timestamp};
 use nix::sys::signal::Signal;
 use serde_json::json;
-use support::sidecar::Lock;
 use support::{Sidecar, wait_for};
 
 use crate::fixture::{IDS, OnceFixture, TTL, begin, expect, finish, once};
@@ -37,12 +36,11 @@ fn api(sidecar: &Sidecar) -> String {
     format!("http://{}", sidecar.http())
 }
 
-async fn repeats_until_it_succeeds(lock: Lock) -> Result<()> {
-    let fixture = OnceFixture::on(lock).await?;
+pub fn a_failed_run_is_repeated_until_it_succeeds(fixture: &OnceFixture) -> Result<()> {
     let sidecar = fixture.sidecar("web-0", &[])?;
     let api = api(&sidecar);
     for (first, second) in [(None, Some(&*api)), (Some(&*api), None)] {
-        let (first, second) = (due(&fixture, 1, first), due(&fixture, 1, second));
+        let (first, second) = (due(fixture, 1, first), due(fixture, 1, second));
         expect(first(&["--retry-failed"], &format!("{WORK}; exit 7")), 7, "")?;
         expect(second(&[], WORK), 75, "failed with exit code 7")?;
         expect(second(&["--retry-failed"], &format!("{WORK}; exit 8")), 8, "")?;
@@ -52,14 +50,6 @@ async fn repeats_until_it_succeeds(lock: Lock) -> Result<()> {
     }
     let book = fixture.book();
     ensure!(book.len() == 6 && book[..3].iter().all(|line| *line == book[0] && line.ends_with(" 1")), "{book:?}");
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_failed_run_is_repeated_until_it_succeeds_in_every_store() -> Result<()> {
-    for lock in [Lock::File, Lock::Etcd, Lock::Lease, Lock::Postgres] {
-        repeats_until_it_succeeds(lock).await.map_err(|error| error.context(lock.to_string()))?;
-    }
     Ok(())
 }
 
