@@ -9,7 +9,7 @@ use anyhow::{Result, bail, ensure};
 use nix::sys::signal::Signal;
 use support::amount::{number, time};
 use support::kubernetes::LoggedRequest;
-use support::{figure, wait_for};
+use support::{Wait, figure};
 
 use crate::fixture::Election;
 
@@ -37,7 +37,7 @@ fn a_failover_among_many_standbys_causes_few_writes_and_an_idle_time_none() -> R
     }
     wait_until_listed(&election)?;
     let watches = || anyhow::Ok(election.requests()?.iter().filter(|request| request.verb == "watch").count() as u64);
-    wait_for("all sidecars watch", || Ok(watches()? >= crowd))?;
+    Wait::SELDOM.until("all sidecars watch", || Ok(watches()? >= crowd))?;
     let leader = election.next_leader(None)?;
     let before = election.requests()?.len();
     thread::sleep(time(QUIET, SOAK_QUIET)?);
@@ -75,7 +75,7 @@ fn fail_over(election: &mut Election) -> Result<Vec<LoggedRequest>> {
 }
 
 fn wait_until_listed(election: &Election) -> Result<()> {
-    wait_for("standbys are listed", || Ok(election.listed_standbys()?.len() == LISTED))
+    Wait::SELDOM.until("standbys are listed", || Ok(election.listed_standbys()?.len() == LISTED))
 }
 
 /// Whether the holder renews the Lease with this request.

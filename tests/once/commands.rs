@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{Write as _, pipe};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, Stdio};
+use std::thread;
 
 use anyhow::{Result, ensure};
 use nix::errno::Errno;
@@ -112,10 +113,9 @@ fn the_command_inherits_no_descriptor_of_bellwether() -> Result<()> {
 
 #[test]
 fn daemons_end_with_a_command_that_is_stopped_or_killed() -> Result<()> {
-    let fixture = OnceFixture::new()?;
     // Below bellwether is the guardian, and below that the command.
-    let kills = [0, 1, 2].map(|depth| (depth, Signal::SIGKILL));
-    for (depth, signal) in [(0, Signal::SIGTERM), (0, Signal::SIGINT), (0, Signal::SIGQUIT)].into_iter().chain(kills) {
+    let play = |depth: usize, signal: Signal| -> Result<()> {
+        let fixture = OnceFixture::new()?;
         let name = format!("{signal}-{depth}").to_lowercase();
         let script = format!("trap 'exit 0' TERM INT QUIT; {DAEMONS} wait");
         // Without `--take-over`, so that no second start writes to the book.
@@ -127,10 +127,16 @@ fn daemons_end_with_a_command_that_is_stopped_or_killed() -> Result<()> {
         }
         kill(target, signal)?;
         let are_dead = || Ok(!daemons.iter().copied().any(is_alive));
-        wait_for(&format!("the end of the daemons of {name}"), are_dead)?;
-        fs::remove_file(fixture.path("book"))?;
-    }
-    Ok(())
+        wait_for(&format!("the end of the daemons of {name}"), are_dead)
+    };
+    let stops = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT].map(|signal| (0, signal));
+    let kills = [0, 1, 2].map(|depth| (depth, Signal::SIGKILL));
+    // Several cases wait for seconds, so all run at the same time.
+    thread::scope(|scope| {
+        let cases: Vec<_> =
+            stops.into_iter().chain(kills).map(|(depth, signal)| scope.spawn(move || play(depth, signal))).collect();
+        cases.into_iter().try_for_each(|case| case.join().expect("no case panics"))
+    })
 }
 
 #[tokio::test]

@@ -5,8 +5,8 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use jiff::{SignedDuration, Timestamp};
 use nix::sys::signal::Signal;
+use support::Wait;
 use support::sidecar::Lock;
-use support::wait_for;
 
 use crate::fixture::{BINARY, OnceFixture, TTL, begin, expect, finish, once};
 
@@ -60,10 +60,10 @@ async fn a_run_that_hangs_and_then_dies_is_reported_each_time_once() -> Result<(
     let mut first = begin(night("a", &["--lease-ttl", TTL], "echo begun >>$BOOK; sleep 600"))?;
     fixture.wait_for_lines(1)?;
     expect(next("b", &[], "false"), 75, "on a is still running, so the run for")?;
-    wait_for("status shows that it hangs", || Ok(status(&fixture)?.contains("hangs")))?;
+    Wait::SELDOM.until("status shows that it hangs", || Ok(status(&fixture)?.contains("hangs")))?;
     expect(night("c", &["--again"], "false"), 75, "was not started again")?;
     first.signal(Signal::SIGKILL)?;
-    wait_for("status shows the loss", || Ok(status(&fixture)?.contains("lost: not renewed since")))?;
+    Wait::SELDOM.until("status shows the loss", || Ok(status(&fixture)?.contains("lost: not renewed since")))?;
     expect(night("b", &[], "false"), 75, "on a was lost")?;
     expect(night("c", &[], "false"), 0, "")?;
     expect(night("c", &["--again"], "false"), 75, "use bellwether once --forget first")

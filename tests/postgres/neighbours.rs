@@ -1,8 +1,8 @@
 //! Other users of the database do not suffer from Bellwether.
 
 use anyhow::Result;
+use support::Sidecar;
 use support::postgres::{Postgres, PostgresOptions, USER};
-use support::{Sidecar, wait_for};
 
 use crate::harness::{leading, once, refused, run_logged_sql, sidecar};
 
@@ -68,7 +68,7 @@ fn a_commit_that_waits_for_a_replica_server_blocks_no_notify_and_is_named() -> R
     server.wait_until("SELECT current_setting('synchronous_standby_names') = 'gone'")?;
 
     let sidecar = Sidecar::start(&sidecar("a", &server.url()))?;
-    wait_for("a commit waits", || Ok(server.sql(WAITS_FOR_REPLICA)? == "t"))?;
+    server.wait_until(WAITS_FOR_REPLICA)?;
     server.sql_in("template1", "SET lock_timeout = '20s'; NOTIFY orders")?;
     sidecar.wait_for_log("waits for a synchronous replica server")?;
     assert!(!sidecar.log().concat().contains("FOR KEY SHARE"));

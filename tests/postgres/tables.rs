@@ -1,9 +1,9 @@
 //! Which table an election uses, and who may use it.
 
 use anyhow::Result;
+use support::Sidecar;
 use support::postgres::{DATABASE, PASSWORD, PgBouncer, PoolMode, Postgres, USER};
 use support::tools::run_command;
-use support::{Sidecar, wait_for};
 
 use crate::harness::{bellwether, leading, once, refused, run_logged_sql, sidecar};
 
@@ -154,7 +154,7 @@ fn a_write_that_is_dropped_without_an_error_is_named_and_followed_by_a_pause() -
          CREATE TRIGGER skip BEFORE UPDATE ON bellwether FOR EACH ROW EXECUTE FUNCTION skip()",
     )?;
     let sidecar = refused(&sidecar("a", &server.url()), "a policy of row level security, a trigger or a rule")?;
-    wait_for("three tries", || Ok(server.sql("SELECT count(*) >= 3 FROM tries")? == "t"))?;
+    server.wait_until("SELECT count(*) >= 3 FROM tries")?;
     let pauses = "SELECT min(pause) > '1.9 s' FROM (SELECT at - lag(at) OVER (ORDER BY at) AS pause FROM tries) pauses";
     assert_eq!(server.sql(pauses)?, "t");
     server.sql("DROP TRIGGER skip ON bellwether")?;

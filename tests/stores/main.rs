@@ -16,23 +16,30 @@ mod waiting;
 mod watch;
 mod workers;
 
+use std::sync::Arc;
+
 use anyhow::Result;
 use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
+use tokio::task::spawn_blocking;
 
 async fn keeps_the_contract(lock: Lock) -> Result<()> {
-    let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+    let store = Arc::new(LockStore::start(lock, EtcdOptions::fast()).await?);
     model::check_capabilities(&store, lock)?;
     status::check(&store, lock)?;
     if !matches!(lock, Lock::Etcd | Lock::Queue) {
         emptied_holder::check(&store)?;
     }
-    workers::check(&store, lock)?;
-    job_pods::check(&store)?;
     records::check(&store).await?;
     claims::check(&store).await?;
     epochs::check(&store, lock).await?;
+    // These three checks mostly wait for timers, and each has its own election. So they run at the same time.
+    let (for_workers, for_job_pods) = (Arc::clone(&store), Arc::clone(&store));
+    let workers = spawn_blocking(move || workers::check(&for_workers, lock));
+    let job_pods = spawn_blocking(move || job_pods::check(&for_job_pods));
     waiting::check(&store, lock).await?;
+    workers.await??;
+    job_pods.await??;
     migration::check(&store)?;
     strangers::check(&store, lock).await
 }

@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::sidecar::{Lock, LockStore};
-use support::{Sidecar, wait_for};
+use support::{Sidecar, Wait};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 
@@ -44,7 +44,7 @@ pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
     leader.wait_until_leading()?;
     let since = the_store_names_the_leader(store, &leader, lock).context("leader")?;
     // A standby that begins in a later second shows whether it tells when it has first seen the leader.
-    wait_for("the next second", || Ok(!table(store, &["--election", "test"])?.1.contains("(0s ago)")))?;
+    Wait::SELDOM.until("the next second", || Ok(!table(store, &["--election", "test"])?.1.contains("(0s ago)")))?;
     let standby = start("two")?;
     standby.wait_for(|_, body| body["name"] == "one")?;
     assert_eq!(status_of(&standby)?["since"], since);

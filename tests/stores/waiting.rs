@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use support::etcd::EtcdOptions;
 use support::judged::{Trial, until_judged};
 use support::sidecar::{Lock, LockStore};
-use support::{PATIENCE, Process, Sidecar, WallClock, wait_for};
+use support::{PATIENCE, Process, Sidecar, Wait, WallClock, wait_for};
 use tempfile::TempDir;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
@@ -136,7 +136,7 @@ async fn lose_a_release(control: Option<&str>) -> Result<Trial> {
         std::thread::sleep(Duration::from_secs(18));
         ensure!(is_claimed()?);
     } else {
-        wait_for("the second release", || Ok(!is_claimed()?))?;
+        Wait::SELDOM.until("the second release", || Ok(!is_claimed()?))?;
     }
     Ok(Trial::Shown)
 }

@@ -43,7 +43,7 @@ const WHILE_IT_WAITS: [(&str, &[Signal], End); 6] = [
 
 /// Notes each SIGTERM, and ends when the file `started` is deleted.
 const PROGRAM: &str =
-    "trap 'echo term >>book' TERM; touch started; while [ -e started ]; do sleep 0.05; done; echo clean >>book";
+    "trap 'echo term >>book' TERM; touch started; while [ -e started ]; do sleep 0.25; done; echo clean >>book";
 /// Scripts that die of SIGTERM before their program.
 const AROUND_A_PROGRAM: [&str; 6] = [
     "sh program; true",

@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 use support::etcd::EtcdOptions;
 use support::process::{children_of, stat_of};
 use support::sidecar::{Lock, LockStore};
-use support::{Moment, Sidecar, SidecarOptions, wait_for_some};
+use support::{Moment, Sidecar, SidecarOptions, Wait, wait_for_some};
 use tempfile::TempDir;
 
 use crate::witness::{SigtermBehaviour, WitnessLife, lives, overlaps, witness};
@@ -88,7 +88,8 @@ impl WorkFixture {
 
     /// Waits until the witness of this identity, its child and its orphan write in a later term. Returns the term.
     pub fn wait_for_witnesses(&self, identity: &str, after_term: u64) -> Result<u64> {
-        wait_for_some(&format!("the witnesses of {identity} after term {after_term}"), || {
+        // Each check parses the whole book, which grows by more than a thousand lines a second.
+        Wait::SELDOM.some(&format!("the witnesses of {identity} after term {after_term}"), || {
             let lives = lives(&self.book())?;
             let is_it = |life: &&WitnessLife| life.identity == identity && life.term > after_term;
             let Some(term) = lives.iter().filter(is_it).map(|life| life.term).max() else { return Ok(None) };
