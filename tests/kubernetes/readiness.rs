@@ -31,34 +31,6 @@ async fn election(lock: &str, health: &str, pods: &[&str]) -> Result<PodFixture>
 }
 
 #[tokio::test]
-async fn a_leader_whose_kubelet_is_silent_hands_over_to_the_ready_pod_in_etcd() -> Result<()> {
-    hands_over_to_the_ready_pod("etcd").await
-}
-
-#[tokio::test]
-async fn a_leader_whose_kubelet_is_silent_hands_over_to_the_ready_pod_on_a_lease() -> Result<()> {
-    hands_over_to_the_ready_pod("lease").await
-}
-
-async fn hands_over_to_the_ready_pod(lock: &str) -> Result<()> {
-    let mut fixture = election(lock, "pod", &["web-0", "web-1", "web-2"]).await?;
-    fixture.admin().write_conditions(&fixture.namespace, "web-0", true, false)?;
-    fixture.admin().write_conditions(&fixture.namespace, "web-2", true, true)?;
-    fixture.sidecar("web-0")?.wait_for_log("because its kubelet is silent")?;
-    ensure!(fixture.times_logged("web-0", "handing over to web-2")? == 1, "it has named another pod");
-    // The others leave the lock to web-2 only for a second, which a busy machine can miss.
-    fixture.wait_for("web-2", |_, body| body["name"] == "web-2" || body["name"] == "web-1")?;
-    for (pod, ready) in [("web-0", 0.0), ("web-2", 1.0)] {
-        ensure!(fixture.sidecar(pod)?.metric("bellwether_pod_ready")? == Some(ready), "{pod}");
-    }
-    let sidecar = fixture.sidecar("web-2")?;
-    wait_for("/status shows the pod that is not ready", || {
-        let candidates = sidecar.status()?["candidates"].as_array().cloned().unwrap_or_default();
-        Ok(candidates.iter().any(|it| it["identity"] == "web-1" && it["ready"] == json!(false)))
-    })
-}
-
-#[tokio::test]
 async fn a_deleted_standby_leaves_the_line_and_a_deleted_leader_stops_at_its_deadline() -> Result<()> {
     let mut fixture = election("etcd", "pod", &["web-0", "web-1", "web-2"]).await?;
     fixture.admin().delete_pod_within(&fixture.namespace, "web-1", 3600)?;
@@ -78,4 +50,37 @@ async fn control_with_prefer_ready_off_a_deleted_standby_leads() -> Result<()> {
     fixture.sidecar("web-1")?.wait_for_log("the pod is ready")?;
     fixture.terminate("web-0")?;
     fixture.wait_for("web-1", |status, _| status == 200).map(drop)
+}
+
+/// A leader waits for 15 s before it acts on a silent kubelet.
+mod slow {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_leader_whose_kubelet_is_silent_hands_over_to_the_ready_pod_in_etcd() -> Result<()> {
+        hands_over_to_the_ready_pod("etcd").await
+    }
+
+    #[tokio::test]
+    async fn a_leader_whose_kubelet_is_silent_hands_over_to_the_ready_pod_on_a_lease() -> Result<()> {
+        hands_over_to_the_ready_pod("lease").await
+    }
+
+    async fn hands_over_to_the_ready_pod(lock: &str) -> Result<()> {
+        let mut fixture = election(lock, "pod", &["web-0", "web-1", "web-2"]).await?;
+        fixture.admin().write_conditions(&fixture.namespace, "web-0", true, false)?;
+        fixture.admin().write_conditions(&fixture.namespace, "web-2", true, true)?;
+        fixture.sidecar("web-0")?.wait_for_log("because its kubelet is silent")?;
+        ensure!(fixture.times_logged("web-0", "handing over to web-2")? == 1, "it has named another pod");
+        // The others leave the lock to web-2 only for a second, which a busy machine can miss.
+        fixture.wait_for("web-2", |_, body| body["name"] == "web-2" || body["name"] == "web-1")?;
+        for (pod, ready) in [("web-0", 0.0), ("web-2", 1.0)] {
+            ensure!(fixture.sidecar(pod)?.metric("bellwether_pod_ready")? == Some(ready), "{pod}");
+        }
+        let sidecar = fixture.sidecar("web-2")?;
+        wait_for("/status shows the pod that is not ready", || {
+            let candidates = sidecar.status()?["candidates"].as_array().cloned().unwrap_or_default();
+            Ok(candidates.iter().any(|it| it["identity"] == "web-1" && it["ready"] == json!(false)))
+        })
+    }
 }

@@ -1,4 +1,4 @@
-//! Elections with one fault at most. The simulation plays the rules of the Lease, and `faults` combines real faults.
+//! Elections with one fault at most. The simulation plays the rules of the Lease, and `slow::faults` combines real faults.
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;

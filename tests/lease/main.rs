@@ -3,8 +3,11 @@
 mod client_go;
 mod crowd;
 mod elections;
-mod faults;
 mod fixture;
 mod jobs;
 mod kubeconfig;
 mod refusals;
+
+mod slow {
+    mod faults;
+}

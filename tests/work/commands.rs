@@ -177,31 +177,6 @@ fn a_second_sigterm_stops_a_command_whose_guardian_is_frozen() -> Result<()> {
 }
 
 #[test]
-fn a_process_of_another_user_is_named_and_awaited() -> Result<()> {
-    if !geteuid().is_root() {
-        return support::skip("only root can start a process of another user");
-    }
-    // `exec` has a time limit for its stop, which must not be blamed on the guardian.
-    each([(LOCK, "exit 3", 3), (ONCE, "kill -KILL $$", 137), (EXEC, "wait", 0)], |(command, then, code)| {
-        let scene = Scene::new(command)?;
-        let caller =
-            r#"export BELLWETHER_STOP_TIMEOUT=100ms; set -- setpriv --bounding-set -kill --inh-caps -kill "$@""#;
-        let mut process = scene.start(caller, &format!("setpriv --reuid 65534 sleep 200 & echo $! >pid; {then}"))?;
-        let daemon = scene.wait_for_sleep()?;
-        if command == EXEC {
-            process.signal(SIGTERM)?;
-        }
-        let said = scene.wait_until_said(&format!("or until their user or root kills them: sleep (pid {daemon})"));
-        wait_until(Moment::now().after(ONE_STOP_WITHIN));
-        let has_waited = process.exited()?.is_none();
-        send(Pid::from_raw(daemon.try_into()?), SIGKILL)?;
-        said?;
-        ensure!(has_waited);
-        scene.expect_end(&mut process, Code(code))
-    })
-}
-
-#[test]
 fn max_run_stops_a_script_and_waits_for_its_program() -> Result<()> {
     each([LOCK, ONCE], |command| {
         let scene = Scene::new(command)?;
@@ -211,4 +186,35 @@ fn max_run_stops_a_script_and_waits_for_its_program() -> Result<()> {
         ensure!(scene.book() == ["clean"]);
         scene.wait_until_said("the command has reached --max-run 3s, and is stopped")
     })
+}
+
+/// A guardian reads all of `/proc` hundreds of times before it reports a process that it cannot kill.
+mod slow {
+    use super::*;
+
+    #[test]
+    fn a_process_of_another_user_is_named_and_awaited() -> Result<()> {
+        if !geteuid().is_root() {
+            return support::skip("only root can start a process of another user");
+        }
+        // `exec` has a time limit for its stop, which must not be blamed on the guardian.
+        each([(LOCK, "exit 3", 3), (ONCE, "kill -KILL $$", 137), (EXEC, "wait", 0)], |(command, then, code)| {
+            let scene = Scene::new(command)?;
+            let caller =
+                r#"export BELLWETHER_STOP_TIMEOUT=100ms; set -- setpriv --bounding-set -kill --inh-caps -kill "$@""#;
+            let mut process =
+                scene.start(caller, &format!("setpriv --reuid 65534 sleep 200 & echo $! >pid; {then}"))?;
+            let daemon = scene.wait_for_sleep()?;
+            if command == EXEC {
+                process.signal(SIGTERM)?;
+            }
+            let said = scene.wait_until_said(&format!("or until their user or root kills them: sleep (pid {daemon})"));
+            wait_until(Moment::now().after(ONE_STOP_WITHIN));
+            let has_waited = process.exited()?.is_none();
+            send(Pid::from_raw(daemon.try_into()?), SIGKILL)?;
+            said?;
+            ensure!(has_waited);
+            scene.expect_end(&mut process, Code(code))
+        })
+    }
 }

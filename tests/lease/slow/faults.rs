@@ -11,11 +11,11 @@ use support::rig::Plan;
 use support::rig::stores::run_on_its_store;
 use support::sidecar::Lock;
 
-/// The duration in `make test`: a few faults. The simulation tries them by the thousand.
+/// The duration in `make test-slow`: a few faults. The simulation tries them by the thousand.
 const TIME: Duration = Duration::from_secs(15);
 /// The duration in a round of `make soak`.
 const SOAK_TIME: Duration = Duration::from_secs(45);
-/// Longer than the lease, and short enough for `make test`.
+/// Longer than the lease, and short enough for `make test-slow`.
 const FAULT_DURATION_MAX: Duration = Duration::from_secs(7);
 /// `make faults LOCK=lease` has more, and some of those need root.
 const FAULTS: [&str; 10] = [
