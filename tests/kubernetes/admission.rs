@@ -23,9 +23,14 @@ pub fn apply_templates(server: &ApiServer, namespace: &str, templates: &[&str], 
 }
 
 /// Checks that each rule refuses something that no other rule refuses. For this, the manager name of a request switches
-/// off one rule at a time. `try_all` tries everything that is forbidden, with this manager name. A deletion has no
+/// off one rule at a time. `send` tries one of the forbidden `cases`, with this manager name. A deletion has no
 /// manager, so the object's annotation `manager` stands for it.
-pub fn each_rule_alone(admin: &ApiClient, name: &str, try_all: impl Fn(&str) -> Result<Vec<ApiAnswer>>) -> Result<()> {
+pub fn each_rule_alone<C>(
+    admin: &ApiClient,
+    name: &str,
+    cases: &[C],
+    send: impl Fn(&C, &str) -> Result<ApiAnswer>,
+) -> Result<()> {
     const SIGN: &str = "the switches are there";
     const MANAGER: &str =
         "(request.operation == 'DELETE' ? oldObject.metadata.annotations.manager : request.options.fieldManager)";
@@ -41,12 +46,19 @@ pub fn each_rule_alone(admin: &ApiClient, name: &str, try_all: impl Fn(&str) -> 
     switched.insert(0, json!({"expression": format!("{MANAGER} != 'sign'"), "message": SIGN}));
     admin.patch(&path, Content::MergePatch, &json!({"spec": {"validations": switched}}))?.ok()?;
 
-    wait_for_value(SIGN, || Ok(try_all("sign")?.swap_remove(0)), |answer| answer.message().contains(SIGN))?;
+    wait_for_value(SIGN, || send(&cases[0], "sign"), |answer| answer.message().contains(SIGN))?;
     for (index, rule) in rules.iter().enumerate() {
-        let answers = try_all(&format!("without-{index}"))?;
-        let let_through = answers.iter().filter(|answer| answer.status != REFUSED).count();
-        ensure!(let_through > 0, "no case is refused by this rule alone: {rule:#}");
-        ensure!(let_through < answers.len(), "every case is accepted without this rule: {rule:#}");
+        let (mut has_accepted, mut has_refused) = (false, false);
+        for case in cases {
+            let is_refused = send(case, &format!("without-{index}"))?.status == REFUSED;
+            has_accepted |= !is_refused;
+            has_refused |= is_refused;
+            if has_accepted && has_refused {
+                break;
+            }
+        }
+        ensure!(has_accepted, "no case is refused by this rule alone: {rule:#}");
+        ensure!(has_refused, "every case is accepted without this rule: {rule:#}");
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ const LEASE: &str = "bellwether.dev/lease";
 const JOB: &str = "bellwether.dev/job";
 const HASH: &str = "0123456789abcdef0123456789abcdef";
 
+#[derive(Clone)]
 enum Write {
     Create(Value),
     Change(Value),
@@ -169,10 +170,6 @@ impl<'a> PolicyFixture<'a> {
         }
     }
 
-    fn try_all(&self, manager: &str) -> Result<Vec<ApiAnswer>> {
-        forbidden().into_iter().map(|(name, write, _)| self.try_one(&name, write, manager)).collect()
-    }
-
     /// Checks that the policy refuses each forbidden write for the right reason, and allows those of a sidecar.
     fn is_guarded(&self) -> Result<()> {
         let mut wrong = Vec::new();
@@ -227,10 +224,13 @@ fn the_policy_of_the_chart_refuses_every_other_lease_and_nothing_else_does() -> 
     let large = json!({"metadata": {"annotations": {"example.com/large": "x".repeat(10_000)}}});
     guarded.try_one(NAME, Write::Change(large), "bellwether")?.ok()?;
     let name = format!("lease.{NAME}.{}.bellwether.dev", guarded.leases.namespace);
-    each_rule_alone(server.admin(), &name, |manager| guarded.try_all(manager))?;
+    each_rule_alone(server.admin(), &name, &forbidden(), |(lease, write, _), manager| {
+        guarded.try_one(lease, write.clone(), manager)
+    })?;
 
     let unguarded = PolicyFixture::new(LeaseFixture::with(server, &[ACCOUNT_FILE])?, false)?;
-    for answer in unguarded.try_all("test")? {
+    for (lease, write, _) in forbidden() {
+        let answer = unguarded.try_one(&lease, write, "test")?;
         ensure!((200..300).contains(&answer.status), "is refused without the policy: {answer}");
     }
     Ok(())

@@ -5,7 +5,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::kubernetes::{Content, LoggedRequest};
 use support::state_dir::backdate;
-use support::wait_for;
+use support::{Wait, wait_for};
 
 use crate::fixture::{Election, LONG, RULES};
 
@@ -101,7 +101,8 @@ fn without_the_right_to_watch_the_lock_changes_hands_and_the_log_says_so_once() 
     election.next_leader(None)?;
     election.join("web-1", &[])?;
     let is_watch = |request: &&LoggedRequest| request.verb == "watch" && request.pod.as_deref() == Some("web-1");
-    wait_for("three watches are refused", || Ok(election.requests()?.iter().filter(is_watch).count() >= 3))?;
+    Wait::SELDOM
+        .until("three watches are refused", || Ok(election.requests()?.iter().filter(is_watch).count() >= 3))?;
     election.sidecar("web-0")?.signal(Signal::SIGTERM)?;
     election.next_leader(Some("web-0"))?;
     let complaint = "noticed late, because a right is missing";

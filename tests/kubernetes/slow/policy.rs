@@ -274,11 +274,9 @@ fn a_guard_and_its_control(guarded: &PolicyFixture, unguarded: &PolicyFixture) -
 fn each_rule_about_pods_alone(fixture: &PolicyFixture, name: &str) -> Result<()> {
     let cases = forbidden();
     let clients = fixture.clients(&cases)?;
-    each_rule_alone(fixture.server.admin(), name, |manager| {
+    each_rule_alone(fixture.server.admin(), name, &cases, |case, manager| {
         let query = format!("?dryRun=All&fieldManager={manager}");
-        let send =
-            |case: &Case| clients[&case.by].patch(&fixture.path(case.pod, &query), Content::MergePatch, &case.patch);
-        cases.iter().map(send).collect()
+        clients[&case.by].patch(&fixture.path(case.pod, &query), Content::MergePatch, &case.patch)
     })
 }
 
