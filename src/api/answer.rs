@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Compat;
-use super::shared::SidecarInfo;
+use super::config::Compat;
+use super::info::SidecarInfo;
 use super::validity::AskedValidity;
 use super::version::{AnswerVersion, ProcessNonce};
 use crate::election::{

@@ -11,8 +11,8 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Response, header};
 
 use super::answer::{LeaderBody, ViewSnapshot};
-use super::local_api::with_term_headers;
 use super::refusal::{JSON, json_line};
+use super::term_headers::with_term_headers;
 use super::version::AnswerVersion;
 use crate::election::View;
 use crate::timestamps::millis;

@@ -6,7 +6,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Shared;
+use super::shared::Shared;
 
 /// While this candidate leads, the clock is read at least this often. Timers do not run while the machine is suspended,
 /// and no timer reports that the wall clock has jumped. The driver reads the clock as often.

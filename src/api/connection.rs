@@ -1,46 +1,22 @@
 //! One connection: its time limits, and its answers until the socket has taken them.
 
 use std::convert::Infallible;
-use std::fmt;
 use std::future::pending;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
+use axum::Extension;
 use tokio::time::Instant as TimerInstant;
 
-use super::detached::{Detached, PushSlot, Resumed};
+use super::answer::Leading;
+use super::detached::{Detached, Resumed};
+use super::limits::Limits;
+use super::listener::Peer;
 use super::promises::{AnswerGuard, Promises};
-use super::{Limits, Shared};
+use super::push_slots::PushSlot;
+use super::shared::Shared;
 use crate::ids::Term;
 use crate::time::Instant;
-
-/// The client's address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Peer {
-    Tcp(SocketAddr),
-    Unix,
-}
-
-impl Peer {
-    /// Whether the client is on this machine (for a pod: in this pod).
-    pub(super) fn is_local(self) -> bool {
-        match self {
-            Self::Tcp(address) => address.ip().to_canonical().is_loopback(),
-            Self::Unix => true,
-        }
-    }
-}
-
-impl fmt::Display for Peer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Tcp(address) => address.fmt(f),
-            Self::Unix => f.write_str("unix"),
-        }
-    }
-}
 
 /// The state of one connection. Its socket, its request handler, its time limit and the accept loop share it.
 #[derive(Debug)]
@@ -313,6 +289,15 @@ impl Drop for AnswerInProgress {
     }
 }
 
+pub(super) type AnswerExtension = Extension<Arc<AnswerInProgress>>;
+
+/// Records the promise of an answer. Call this before the answer is returned.
+pub(super) fn record_promise(answer: &AnswerInProgress, leading: Option<Leading>) {
+    if let Some(leading) = leading {
+        answer.record_leading_answer(leading.promised, leading.term);
+    }
+}
+
 #[expect(
     clippy::disallowed_methods,
     reason = "the limits of a connection are about clients while this process runs; nothing that expires in etcd \
@@ -320,10 +305,4 @@ impl Drop for AnswerInProgress {
 )]
 fn timer_now() -> TimerInstant {
     TimerInstant::now()
-}
-
-impl Limits {
-    fn shortest(&self) -> Duration {
-        self.head.min(self.request).min(self.idle)
-    }
 }

@@ -15,8 +15,8 @@ use nix::{libc, setsockopt_impl};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 
-use super::connection::Peer;
-use super::{HttpError, HttpListen};
+use super::config::HttpListen;
+use super::error::HttpError;
 use crate::clock;
 
 /// Every user who can reach the socket's directory may send requests, as every process in the pod may on loopback: the
@@ -243,6 +243,32 @@ const REMEDIES: [(io::ErrorKind, &str); 4] = [
 fn remedy(error: &io::Error) -> &'static str {
     let known = REMEDIES.iter().find(|(kind, _)| *kind == error.kind());
     known.map_or("choose another address", |(_, remedy)| remedy)
+}
+
+/// The client's address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Peer {
+    Tcp(SocketAddr),
+    Unix,
+}
+
+impl Peer {
+    /// Whether the client is on this machine (for a pod: in this pod).
+    pub(super) fn is_local(self) -> bool {
+        match self {
+            Self::Tcp(address) => address.ip().to_canonical().is_loopback(),
+            Self::Unix => true,
+        }
+    }
+}
+
+impl fmt::Display for Peer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tcp(address) => address.fmt(f),
+            Self::Unix => f.write_str("unix"),
+        }
+    }
 }
 
 /// An accepted connection, over TCP or a unix socket.

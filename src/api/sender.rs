@@ -14,10 +14,11 @@ use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 
-use super::connection::Peer;
+use super::browser;
+use super::listener::Peer;
 use super::query::truncated;
 use super::refusal::Refusal;
-use super::{Shared, browser};
+use super::shared::Shared;
 
 /// The headers that proxies add to a request, besides those that begin with `x-forwarded-`.
 const PROXY_HEADERS: [&str; 7] =

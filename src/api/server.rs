@@ -23,18 +23,17 @@ use tower::Service;
 use super::change_notifier::notify_of_changes;
 use super::connection::{AnswerInProgress, Connection, OrdinaryConnections};
 use super::detached::{Detached, Resumed, keeps_alive};
-use super::leader::{current_answer, plain_poll};
+use super::error::HttpError;
+use super::limits::{Limits, REQUEST_HEAD_BYTES_MAX};
 use super::listener::{Listener, Stream};
 use super::refusal::Refusal;
+use super::routes::leader::{current_answer, plain_poll};
 use super::sender::refuse_other_sites;
+use super::shared::Shared;
 use super::watched::{CountedBody, WatchedStream};
-use super::{HttpError, Shared};
 use crate::telemetry::metrics::RequestPath;
 use crate::time::Instant;
 
-/// The maximum size in bytes of a request's line and headers, and of each connection's read and write buffer. hyper
-/// accepts no smaller limit. Requests to these paths have a few hundred bytes.
-pub const REQUEST_HEAD_BYTES_MAX: usize = 8192;
 /// The maximum number of headers in a request. Browsers and proxies send about twenty.
 const HEADERS_MAX: usize = 64;
 /// So many connections of a listener keep HTTP's buffers of about 20 KiB between their requests. That spares each poll
@@ -45,24 +44,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The shortest time between two warnings about that, per listener. A warning at each pause would be twenty lines a
 /// second.
 const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_mins(1);
-
-/// What one listener allows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// The maximum number of connections at a time. One more closes the connection that has been idle longest. So
-    /// clients that only hold connections cannot lock out a client that sends requests.
-    pub connections: usize,
-    /// The longest time from the first byte of a request (or from accepting the connection) to its last header.
-    pub head: Duration,
-    /// The longest time from the first byte of a request until the socket has taken the answer.
-    pub request: Duration,
-    /// The longest time between an answer and the next request.
-    pub idle: Duration,
-    /// On an event stream: the time from the last event to a heartbeat, which is a line without content.
-    pub heartbeat: Duration,
-    /// On an event stream: how long an event may wait for room in the socket of a client that does not read.
-    pub stall: Duration,
-}
 
 /// Listeners that are bound but not served yet. Clients can connect, and wait.
 #[derive(Debug)]

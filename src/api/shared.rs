@@ -8,18 +8,18 @@ use tokio::sync::{mpsc, watch};
 
 use super::answer::ViewSnapshot;
 use super::cached_answer::CachedAnswer;
-use super::detached::PushSlots;
+use super::clock::Clock;
+use super::info::SidecarInfo;
 use super::promises::{Promises, ReleaseHold};
+use super::push_slots::PushSlots;
+use super::running_jobs::RunningJobs;
 use super::version::{AnswerVersion, ProcessNonce};
-use super::{Clock, Compat, HttpConfig, RunningJobs, SharedWorkers};
-use crate::driver::ElectionConfig;
-use crate::election::{Event, NotLeading, Participation, View};
-use crate::ids::Identity;
+use super::workers::SharedWorkers;
+use crate::election::{Event, NotLeading, View};
 use crate::jobs::Jobs;
 use crate::locks::{LockClient, Owner};
 use crate::telemetry::metrics::Metrics;
 use crate::time::{ClockReading, Instant};
-use crate::timings::Timings;
 
 /// The driver's loop turns at least once a second. After ten missed turns in a row the driver is stuck.
 const DRIVER_STUCK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,47 +49,6 @@ pub struct Shared {
     pub(super) push_slots: PushSlots,
     /// The last answer of `/leader`, for reuse.
     cached_answer: Mutex<Option<Arc<CachedAnswer>>>,
-}
-
-/// The parts of answers that do not change while the process runs.
-#[derive(Clone, Debug)]
-pub struct SidecarInfo {
-    /// The identity of this candidate.
-    pub identity: Identity,
-    /// `<namespace>/<election>`
-    pub election: String,
-    /// Whether it is a candidate or an observer.
-    pub part: Participation,
-    /// Its pod is a copy by `kubectl debug`, which must do no work.
-    pub is_copy: bool,
-    /// The timings.
-    pub timings: Timings,
-    /// The URLs of `--etcd-endpoints`, without credentials.
-    pub endpoints: Vec<String>,
-    /// `--lock` and the place of its record, unless the lock is in etcd or is a Lease.
-    pub record: Option<(&'static str, String)>,
-    /// `--allow-remote-resign`
-    pub allow_remote_resign: bool,
-    /// `--compat`
-    pub compat: Option<Compat>,
-}
-
-impl SidecarInfo {
-    /// Takes these parts from the configuration.
-    #[must_use]
-    pub fn of(config: &ElectionConfig, http: &HttpConfig, compat: Option<Compat>, is_copy: bool) -> Self {
-        Self {
-            identity: config.identity.clone(),
-            election: config.name().to_string(),
-            part: config.part,
-            is_copy,
-            timings: config.timings,
-            endpoints: config.lock().endpoints().iter().map(|url| without_credentials(url)).collect(),
-            record: config.lock().record().map(|(lock, place)| (lock, place.to_owned())),
-            allow_remote_resign: http.allow_remote_resign,
-            compat,
-        }
-    }
 }
 
 impl Shared {
@@ -234,26 +193,5 @@ impl Shared {
     #[must_use]
     pub fn now(&self) -> ClockReading {
         (self.clock)()
-    }
-}
-
-/// Turns `https://user:password@host:2379` into `https://host:2379`. The configuration refuses such URLs. If one gets
-/// through nevertheless, its credentials are not shown.
-fn without_credentials(url: &str) -> String {
-    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
-    let (authority, path) = rest.find('/').map_or((rest, ""), |at| rest.split_at(at));
-    let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
-    format!("{scheme}://{host}{path}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::without_credentials;
-
-    #[test]
-    fn urls_are_shown_without_credentials() {
-        assert_eq!(without_credentials("https://etcd-0:2379"), "https://etcd-0:2379");
-        assert_eq!(without_credentials("https://root:s3cret@etcd-0:2379"), "https://etcd-0:2379");
-        assert_eq!(without_credentials("http://a:b@c@etcd-0:2379/x@y"), "http://etcd-0:2379/x@y");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use futures_util::future::OptionFuture;
 use tokio::sync::Notify;
 
-use super::Clock;
+use super::clock::Clock;
 use crate::locks::Owner;
 use crate::time::Instant;
 use crate::workers::{WorkerReport, Workers};

@@ -11,7 +11,7 @@
 //! the call, it borrows the published view or a newer one, and promises nothing.
 //!
 //! The same holds for clients that wait for changes. A waiting poll holds no guard, and takes one when it is answered
-//! (`detached.rs`). An event stream takes a guard for each write, and gives it back after the write (`events.rs`).
+//! (`waiting.rs`). An event stream takes a guard for each write, and gives it back after the write (`event_stream/`).
 //!
 //! A [`ReleaseHold`] and the answers of an owner are promises that can end early. They are made under a guard too, so
 //! the same order protects them.
@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 
-use super::Clock;
+use super::clock::Clock;
 use crate::election::Recovery;
 use crate::locks::Owner;
 use crate::owners::ActingOwner;

@@ -5,10 +5,13 @@ use std::collections::BTreeMap;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::api::Clock;
+use super::clock::Clock;
 use crate::input::HumanDuration;
 use crate::once::{JobName, RunId};
 use crate::time::Instant;
+
+/// JSON logs show this name and users filter by it, so it does not follow the path of the module.
+const LOG_TARGET: &str = "bellwether::api::once::running";
 
 /// One per process.
 #[derive(Debug)]
@@ -29,7 +32,7 @@ struct State {
 pub(super) struct OpenRequest<'a>(&'a RunningJobs);
 
 impl RunningJobs {
-    pub(in crate::api) fn new(clock: Clock) -> Self {
+    pub(super) fn new(clock: Clock) -> Self {
         Self { clock, state: watch::Sender::default() }
     }
 
@@ -64,12 +67,12 @@ impl RunningJobs {
             let Some(wait_until) = wait_until else { return };
             if now >= deadline {
                 if !jobs.is_empty() {
-                    warn!(jobs, "these jobs have not ended; each is lost unless a new sidecar renews its run in time");
+                    warn!(target: LOG_TARGET, jobs, "these jobs have not ended; each is lost unless a new sidecar renews its run in time");
                 }
                 return;
             }
             if !jobs.is_empty() && !std::mem::replace(&mut has_told, true) {
-                info!(jobs, "waiting up to {} for running jobs to end", HumanDuration(deadline.since(now)));
+                info!(target: LOG_TARGET, jobs, "waiting up to {} for running jobs to end", HumanDuration(deadline.since(now)));
             }
             tokio::time::timeout(wait_until.min(deadline).since(now), changes.changed()).await.ok();
         }

@@ -11,16 +11,18 @@ use serde::Serialize;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;
 
-use super::Shared;
-use super::connection::Peer;
-use super::query::{bad_request, query_pairs, truncated};
-use super::refusal::{Refusal, json};
-use super::sender::Allowed;
+use crate::api::listener::Peer;
+use crate::api::query::{bad_request, query_pairs, truncated};
+use crate::api::refusal::{Refusal, json};
+use crate::api::sender::Allowed;
+use crate::api::shared::Shared;
 use crate::election::{Event, HandoverRefusal, NotLeading, SUCCESSOR_CHECK_TIMEOUT, View};
 use crate::ids::{Identity, Term};
 use crate::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
 use crate::timestamps::millis;
 
+/// JSON logs show this name and users filter by it, so it does not follow the path of the module.
+const LOG_TARGET: &str = "bellwether::api::resign";
 /// How long a candidate that resigned does not claim the lock, by default. This is long enough for another candidate to
 /// take over and settle, or for a rolling update to reach the next replica. It is short enough that the operator still
 /// remembers it.
@@ -73,7 +75,7 @@ pub(super) async fn resign(
         None => send(&shared, Event::Resign { cooldown })?,
     }
     let to = to.as_ref().map(Identity::as_str);
-    tracing::info!(%peer, cooldown = %HumanDuration(cooldown), to, "asked to resign");
+    tracing::info!(target: LOG_TARGET, %peer, cooldown = %HumanDuration(cooldown), to, "asked to resign");
     let (identity, cooldown_ms) = (shared.info.identity.as_str(), millis(cooldown));
     Ok(json(StatusCode::ACCEPTED, &ResigningBody { resigning: true, identity, term: term.token.0, cooldown_ms, to }))
 }

@@ -11,11 +11,16 @@ use tokio::net::UnixStream;
 use tokio::sync::{mpsc, watch};
 
 use super::*;
-use crate::api::connection::{Connection, OrdinaryConnections, Peer};
-use crate::api::{LocalApi, SidecarInfo};
+use crate::api::connection::{Connection, OrdinaryConnections};
+use crate::api::event_source::EventContent;
+use crate::api::info::SidecarInfo;
+use crate::api::limits::Limits;
+use crate::api::listener::Peer;
+use crate::api::shared::Shared;
+use crate::api::validity::AskedValidity;
 use crate::clock;
 use crate::election::{Lead, Participation, PublicState, View};
-use crate::ids::{Epoch, Identity, Revision};
+use crate::ids::{Epoch, Identity, Revision, Term};
 use crate::jobs::Jobs;
 use crate::locks::{self, LockClient, LockSettings};
 use crate::stores::contract::{ClaimsUser, ElectionName, Store as _};
@@ -88,14 +93,14 @@ impl PartlySentEvent {
         let socket = UnixStream::from_std(socket).expect("the test runs in a runtime");
         socket.writable().await.expect("an empty socket has room");
         let slot = OrdinaryConnections::default().take();
-        let connection = Connection::new(Peer::Unix, Arc::clone(&shared), LocalApi::LIMITS, slot);
+        let connection = Connection::new(Peer::Unix, Arc::clone(&shared), Limits::TIME_LIMITS, slot);
         let events = Events {
             shared,
             // More than any socket takes at a time.
             write_event: Box::new(|snapshot| EventContent::json(None, &"x".repeat(1 << 20), snapshot.leading())),
             asked: AskedValidity::UNLIMITED,
             sent_version: None,
-            heartbeat: HEARTBEAT,
+            heartbeat: b":\n\n",
             heartbeat_due: true,
             head_sent: false,
             outgoing: None,

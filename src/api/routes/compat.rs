@@ -10,11 +10,16 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Extension, Router};
 
-use super::answer::{NameBody, ViewSnapshot};
-use super::events::{EventContent, stream};
-use super::local_api::{AnswerExtension, name, record_promise, with_term_headers, wrong_method};
-use super::validity::AskedValidity;
-use super::{Compat, Shared};
+use super::events::stream;
+use super::fallback::wrong_method;
+use super::status::name;
+use crate::api::answer::{NameBody, ViewSnapshot};
+use crate::api::config::Compat;
+use crate::api::connection::{AnswerExtension, record_promise};
+use crate::api::event_source::EventContent;
+use crate::api::shared::Shared;
+use crate::api::term_headers::with_term_headers;
+use crate::api::validity::AskedValidity;
 use crate::telemetry::metrics::RequestPath;
 
 /// It has no empty line after it. Nais' elector sends no comments, so its clients may not know them. They would take

@@ -1,7 +1,6 @@
 //! `/once`: whether a scheduled job may start here. The answers do not say who leads, so no release waits for them.
 
 mod parameters;
-mod running;
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -14,11 +13,11 @@ use axum::http::{Response, StatusCode, Uri, header};
 use serde::Serialize;
 
 use self::parameters::{read_ask, read_end};
-pub use self::running::RunningJobs;
-use super::query::{bad_request, truncated};
-use super::refusal::{Refusal, json, whole_seconds};
-use super::sender::Allowed;
-use super::{HttpError, Shared};
+use crate::api::error::HttpError;
+use crate::api::query::{bad_request, truncated};
+use crate::api::refusal::{Refusal, json, whole_seconds};
+use crate::api::sender::Allowed;
+use crate::api::shared::Shared;
 use crate::election::{NotLeading, Participation};
 use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, RunJson};
 use crate::once::{JobName, StartDecision};

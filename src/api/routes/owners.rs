@@ -1,39 +1,23 @@
 //! `/leader?owner=`: one process of the leading replica gets 200, and it can give its answers back.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, Response, StatusCode, Uri, header};
+use axum::http::{Response, StatusCode, Uri, header};
 use serde::Serialize;
 
-use super::Shared;
-use super::answer::LeaderBody;
-use super::connection::AnswerInProgress;
-use super::local_api::with_term_headers;
-use super::query::{Parameters, bad_request, query_pairs, read_owner};
-use super::refusal::{Refusal, json};
-use super::sender::{Allowed, check_request};
-use super::validity::AskedValidity;
-use crate::input::HumanDuration;
-use crate::locks::Owner;
-use crate::time::Instant;
+use crate::api::answer::LeaderBody;
+use crate::api::connection::AnswerInProgress;
+use crate::api::owner_request::OwnerRequest;
+use crate::api::query::{Parameters, read_owner};
+use crate::api::refusal::{Refusal, json};
+use crate::api::sender::Allowed;
+use crate::api::shared::Shared;
+use crate::api::term_headers::with_term_headers;
+use crate::api::validity::AskedValidity;
 use crate::timestamps::millis;
 use crate::workers::{WorkerLoss, Workers};
-
-/// An owner keeps its right by asking again before its answer has expired. With shorter answers, any pause of the
-/// process would end its work.
-const ANSWER_VALIDITY_MIN: Duration = Duration::from_millis(100);
-const NAMES: [&str; 5] = ["owner", "identity", "valid_for", "wait", "seen"];
-const EXAMPLE: &str = "?owner=$(uuidgen)";
-
-/// The request of an owner.
-#[derive(Clone, Debug)]
-pub(super) struct OwnerRequest {
-    pub(super) owner: Owner,
-    arrived: Instant,
-}
 
 #[derive(Serialize)]
 struct OwnerBody<'a> {
@@ -45,26 +29,6 @@ struct OwnerBody<'a> {
 }
 
 impl OwnerRequest {
-    /// `None` if the request names no owner.
-    pub(super) fn read(shared: &Shared, request: &Request<Body>) -> Result<Option<Self>, Refusal> {
-        if !has_owner(request.uri()) {
-            return Ok(None);
-        }
-        // An owner keeps the other ones from working.
-        check_request(shared, request.extensions(), request.uri(), request.headers())?;
-        let owner = read_owner(&Parameters::of(request.uri(), &NAMES, EXAMPLE)?.each_once()?)?;
-        let validity = shared.info.timings.answer_validity();
-        if validity < ANSWER_VALIDITY_MIN {
-            let (validity, min) = (HumanDuration(validity), HumanDuration(ANSWER_VALIDITY_MIN));
-            let error = format!(
-                "the sidecar's --answer-validity is {validity}, too short for an owner to keep its right; raise it to \
-                 {min} or more"
-            );
-            return Err(Refusal::new(StatusCode::FORBIDDEN, error));
-        }
-        Ok(Some(Self { owner, arrived: shared.now().boot }))
-    }
-
     /// The current answer.
     pub(super) fn answer(
         &self,
@@ -125,16 +89,4 @@ fn read_outcome(text: &str) -> Result<Option<WorkerLoss>, &'static str> {
         "cancelled" => Ok(Some(WorkerLoss::Cancelled)),
         _other => Err("is not known; write returned, failed or cancelled"),
     }
-}
-
-/// For the routes that would tell all processes of the replica that they lead.
-pub(super) fn refuse_owner(uri: &Uri) -> Result<(), Refusal> {
-    if has_owner(uri) {
-        return Err(bad_request("owner: only /leader tells the processes of a replica apart; ask that".into()));
-    }
-    Ok(())
-}
-
-fn has_owner(uri: &Uri) -> bool {
-    query_pairs(uri).any(|(name, _)| name == "owner")
 }

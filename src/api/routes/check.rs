@@ -8,13 +8,14 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
 
-use super::Shared;
-use super::answer::LeaderBody;
-use super::local_api::{AnswerExtension, record_promise, with_term_headers};
-use super::owners::refuse_owner;
-use super::query::{bad_request, query_pairs, truncated};
-use super::refusal::{Refusal, json};
-use super::validity::AskedValidity;
+use crate::api::answer::LeaderBody;
+use crate::api::connection::{AnswerExtension, record_promise};
+use crate::api::owner_request::refuse_owner;
+use crate::api::query::{bad_request, query_pairs, truncated};
+use crate::api::refusal::{Refusal, json};
+use crate::api::shared::Shared;
+use crate::api::term_headers::with_term_headers;
+use crate::api::validity::AskedValidity;
 use crate::ids::Term;
 
 const EXAMPLE: &str = "?term=48213, with the term from /leader";

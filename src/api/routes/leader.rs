@@ -8,16 +8,15 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 
-use super::Shared;
-use super::cached_answer::CachedAnswer;
-use super::connection::AnswerInProgress;
-use super::detached::{Detached, ResumedPoll, WaitingPoll};
-use super::local_api::{AnswerExtension, record_promise};
-use super::owners::OwnerRequest;
-use super::query::{bad_request, query_pairs, truncated};
-use super::refusal::Refusal;
-use super::sender::refuse_other_sites;
-use super::validity::AskedValidity;
+use crate::api::cached_answer::CachedAnswer;
+use crate::api::connection::{AnswerExtension, AnswerInProgress, record_promise};
+use crate::api::detached::{Detached, ResumedPoll, WaitingPoll};
+use crate::api::owner_request::OwnerRequest;
+use crate::api::query::{bad_request, query_pairs, truncated};
+use crate::api::refusal::Refusal;
+use crate::api::sender::refuse_other_sites;
+use crate::api::shared::Shared;
+use crate::api::validity::AskedValidity;
 use crate::input::{HumanDuration, parse_duration};
 use crate::telemetry::metrics::PushKind;
 
@@ -74,7 +73,7 @@ pub(super) async fn leader(
 
 /// `Some` if a request is `GET /leader` with no parameter but `valid_for`, as applications send it all the time. It is
 /// answered without the router, which would cost as much as the answer.
-pub(super) fn plain_poll<B>(request: &Request<B>) -> Option<AskedValidity> {
+pub(in crate::api) fn plain_poll<B>(request: &Request<B>) -> Option<AskedValidity> {
     let uri = request.uri();
     if request.method() != Method::GET || uri.path() != "/leader" {
         return None;
@@ -83,7 +82,7 @@ pub(super) fn plain_poll<B>(request: &Request<B>) -> Option<AskedValidity> {
 }
 
 /// The current answer.
-pub(super) fn current_answer(
+pub(in crate::api) fn current_answer(
     shared: &Shared,
     answer: &AnswerInProgress,
     is_addressed: bool,

@@ -10,16 +10,17 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use serde::Serialize;
 
-use super::local_api::{unknown_path, wrong_method};
-use super::refusal::{Refusal, json};
-use super::{Compat, Shared};
+use super::fallback::{unknown_path, wrong_method};
+use crate::api::config::Compat;
+use crate::api::refusal::{Refusal, json};
+use crate::api::shared::Shared;
 
 #[derive(Serialize)]
 struct ProbeBody {
     status: &'static str,
 }
 
-pub(super) fn routes(shared: Arc<Shared>) -> Router {
+pub(in crate::api) fn routes(shared: Arc<Shared>) -> Router {
     let ours = Router::new().route("/livez", get(livez)).route("/readyz", get(readyz)).route("/metrics", get(metrics));
     let all = match shared.info.compat {
         // The startup probe of nais' elector requests this path.

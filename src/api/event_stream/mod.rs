@@ -1,4 +1,4 @@
-//! Event streams (Server-Sent Events): the newest view first, then each change.
+//! Sends an event stream (Server-Sent Events): the newest view first, then each change.
 //!
 //! **Only the newest view.** There is no queue. An event is written from the view of the moment when the socket takes
 //! bytes, not when the view changes. A client that does not read misses the views of that time. When it reads again, it
@@ -26,156 +26,27 @@
 //! `/leader` or `/check` first. The promise is recorded nevertheless, as for `/`, because some clients act on an event
 //! at once.
 
-use std::fmt;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use axum::Extension;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::request::Parts;
-use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
-use axum::response::IntoResponse;
 use nix::sys::socket::{setsockopt, sockopt};
-use serde::Serialize;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
 
-use super::Shared;
-use super::answer::{LeaderBody, Leading, ViewSnapshot};
-use super::connection::AnswerInProgress;
-use super::detached::Detached;
-use super::local_api::AnswerExtension;
-use super::owners::refuse_owner;
-use super::query::is_addressed_to;
-use super::refusal::Refusal;
-use super::sender::refuse_other_sites;
-use super::validity::AskedValidity;
-use super::version::AnswerVersion;
+use super::event_source::{Events, Outgoing};
 use super::watched::WatchedStream;
-use crate::ids::Term;
 use crate::protections::Protection;
-use crate::telemetry::metrics::{PushKind, RequestPath};
-use crate::timestamps::timestamp;
 
+/// JSON logs show this name and users filter by it, so it does not follow the path of the module.
+const LOG_TARGET: &str = "bellwether::api::events";
 /// The size in bytes of the socket's send buffer. The kernel doubles it. It holds about ten events for a client that
 /// does not read. With a larger buffer the client would get more outdated events, and the sidecar would notice later
 /// that the client has stopped reading.
 const SEND_BUFFER: usize = 8192;
-/// A line that clients ignore. It shows the client that the sidecar is alive, and the sidecar whether the client is.
-const HEARTBEAT: &[u8] = b":\n\n";
-/// When a refused client may try again, in seconds. Streams end only when their clients close them, so an immediate
-/// retry would rarely help.
-const RETRY_AFTER: HeaderValue = HeaderValue::from_static("5");
-const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("text/event-stream");
-
-/// The content of one event.
-#[derive(Debug)]
-pub(super) struct EventContent {
-    /// The type of the event. Only clients that listen for this type get it. `None` is the type `message`.
-    event: Option<&'static str>,
-    /// One line.
-    data: Vec<u8>,
-    /// The promise of the event. `None` if it does not say that this candidate leads.
-    leading: Option<Leading>,
-}
-
-impl EventContent {
-    /// An event with `body` as JSON, and with the promise `leading`.
-    pub(super) fn json<T: Serialize>(event: Option<&'static str>, body: &T, leading: Option<Leading>) -> Self {
-        let data = serde_json::to_vec(body).expect("our bodies have string keys, and a Vec takes every write");
-        Self { event, data, leading }
-    }
-}
-
-/// Writes the content of an event for one moment.
-pub(super) type EventWriter = Box<dyn Fn(&ViewSnapshot<'_>) -> EventContent + Send + Sync>;
-
-/// `/events`
-pub(super) async fn events(
-    State(shared): State<Arc<Shared>>,
-    Extension(answer): AnswerExtension,
-    asked: AskedValidity,
-    request: Request<Body>,
-) -> Result<Response<Body>, Refusal> {
-    let (request, _no_body) = request.into_parts();
-    refuse_owner(&request.uri)?;
-    let is_addressed = is_addressed_to(&request.uri, shared.info.identity.as_str());
-    let write_event = move |snapshot: &ViewSnapshot<'_>| {
-        let leading = snapshot.leading().filter(|_| is_addressed);
-        EventContent::json(Some("leader"), &LeaderBody::of(snapshot, is_addressed).into_event_body(), leading)
-    };
-    Ok(stream(&shared, &answer, &request, RequestPath::Events, HEARTBEAT, asked, Box::new(write_event)).await)
-}
-
-/// Answers with an event stream. `write_event` writes an event from the newest view, at first and after each change
-/// of the version. Returns only for HEAD requests and refusals. Otherwise the stream takes the connection over.
-pub(super) async fn stream(
-    shared: &Arc<Shared>,
-    answer: &Arc<AnswerInProgress>,
-    request: &Parts,
-    path: RequestPath,
-    heartbeat: &'static [u8],
-    asked: AskedValidity,
-    write_event: EventWriter,
-) -> Response<Body> {
-    if request.method == Method::HEAD {
-        return ([(header::CONTENT_TYPE, MEDIA_TYPE)], Body::empty()).into_response();
-    }
-    if let Err(refusal) = refuse_other_sites(&request.headers) {
-        return refusal.into_response();
-    }
-    let Some(slot) = shared.push_slots.take(PushKind::Events) else {
-        let refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many event streams are open; try again later");
-        return refusal.with_header(header::RETRY_AFTER, RETRY_AFTER).into_response();
-    };
-    let present = shared.version();
-    let seen = request.headers.get("last-event-id").and_then(|id| id.to_str().ok());
-    let sent_version = seen.filter(|seen| present.matches(seen)).map(|_| present);
-    shared.metrics.count_request(path, StatusCode::OK);
-    let events = Events {
-        shared: Arc::clone(shared),
-        write_event,
-        asked,
-        sent_version,
-        heartbeat,
-        heartbeat_due: true,
-        head_sent: false,
-        outgoing: None,
-    };
-    match answer.detach(Detached::Events(Box::new(events), slot)).await {}
-}
-
-/// An event stream: what it has sent, and the event that the socket has not taken completely.
-pub(super) struct Events {
-    shared: Arc<Shared>,
-    write_event: EventWriter,
-    /// It limits the promise of each event.
-    asked: AskedValidity,
-    /// The version that was sent last.
-    sent_version: Option<AnswerVersion>,
-    heartbeat: &'static [u8],
-    /// Whether to send a heartbeat if there is no new version. It is true at first, so that the client gets the status
-    /// line and the headers.
-    heartbeat_due: bool,
-    /// Whether the socket has taken the first bytes of the status line and the headers.
-    head_sent: bool,
-    outgoing: Option<Outgoing>,
-}
-
-/// An event that the socket has not taken completely.
-#[derive(Debug)]
-struct Outgoing {
-    bytes: Vec<u8>,
-    sent: usize,
-    version: AnswerVersion,
-    /// The term that this candidate leads, if the event says that it leads.
-    term: Option<Term>,
-}
 
 /// Why a stream has ended.
 #[derive(Debug, Error)]
@@ -204,7 +75,7 @@ impl Events {
     pub(super) async fn run(mut self, mut io: WatchedStream) -> StreamEnd {
         let limits = io.connection().limits();
         if let Err(error) = setsockopt(io.socket(), sockopt::SndBuf, &SEND_BUFFER) {
-            tracing::debug!(%error, "cannot limit the send buffer; a client that stops reading is detected later");
+            tracing::debug!(target: LOG_TARGET, %error, "cannot limit the send buffer; a client that stops reading is detected later");
         }
         let mut changes = self.shared.changes();
         loop {
@@ -268,47 +139,6 @@ impl Events {
             self.outgoing = Some(Outgoing { bytes, sent: sent + left, version, term });
         }
     }
-
-    /// The next event or heartbeat, if one is due.
-    fn compose(&self, snapshot: &ViewSnapshot<'_>) -> Option<Outgoing> {
-        let version = snapshot.version();
-        let is_new = self.sent_version != Some(version);
-        if !is_new && !self.heartbeat_due {
-            return None;
-        }
-        let mut bytes = if self.head_sent { Vec::new() } else { head(snapshot) };
-        if !is_new {
-            bytes.extend_from_slice(self.heartbeat);
-            return Some(Outgoing { bytes, sent: 0, version, term: None });
-        }
-        let content = (self.write_event)(snapshot);
-        if let Some(event) = content.event {
-            bytes.extend_from_slice(format!("event: {event}\n").as_bytes());
-        }
-        bytes.extend_from_slice(format!("id: {version}\ndata: ").as_bytes());
-        bytes.extend_from_slice(&content.data);
-        bytes.extend_from_slice(b"\n\n");
-        Some(Outgoing { bytes, sent: 0, version, term: content.leading.map(|leading| leading.term) })
-    }
-}
-
-impl fmt::Debug for Events {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Events")
-            .field("sent_version", &self.sent_version)
-            .field("outgoing", &self.outgoing)
-            .finish_non_exhaustive()
-    }
-}
-
-/// Status line and headers. The body has no length: it ends with the connection.
-fn head(snapshot: &ViewSnapshot<'_>) -> Vec<u8> {
-    let date = timestamp(snapshot.wall()).strftime("%a, %d %b %Y %H:%M:%S GMT");
-    format!(
-        "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ncache-control: no-store\r\nconnection: close\r\n\
-         date: {date}\r\n\r\n"
-    )
-    .into_bytes()
 }
 
 /// Reads from the client until it closes the connection. Clients of event streams send nothing, so the bytes are

@@ -12,12 +12,12 @@ use serde_json::json;
 
 use super::parameters::{read_leave, read_list_request, read_nothing};
 use super::{name_in_path, obstacle, unknown, unreadable};
-use crate::api::Shared;
+use crate::api::connection::AnswerExtension;
 use crate::api::detached::{Detached, WaitingTake};
-use crate::api::local_api::AnswerExtension;
 use crate::api::query::{bad_request, truncated};
 use crate::api::refusal::{Refusal, json};
 use crate::api::sender::Allowed;
+use crate::api::shared::Shared;
 use crate::locks::{GroupName, GroupsJson, ShardListJson, ShardReply, ShardRequest, ShardRequestKind};
 use crate::telemetry::metrics::PushKind;
 
