@@ -1,35 +1,16 @@
 //! `--compat`: translates the flags and variables of another sidecar into ours, before any setting is parsed.
 
+use super::run_flags::CompatFlags;
 use super::{RunFlags, default_telemetry};
 use crate::api::Compat;
-use crate::input::{Faults, Flag, Setting, Takes, flags};
+use crate::input::{Faults, Setting};
 use crate::settings::environment::ProcessEnvironment;
-
-const SIDECARS: [(&str, Compat); 3] =
-    [("leader-elector", Compat::LeaderElector), ("instana", Compat::Instana), ("nais", Compat::Nais)];
-
-flags! {
-    pub struct CompatFlags under "Compatibility with other election sidecars" {
-        /// Imitate the HTTP responses of another leader-election sidecar and accept its flags: leader-elector, instana
-        /// or nais. docs/migration.md lists the differences [default: none]
-        compat: Flag<Compat> = Takes::word("SIDECAR", SIDECARS),
-        /// Accepted with --compat leader-elector and instana, without effect: --lock chooses where the election is
-        use_cluster_credentials: Flag<bool> = Takes::switch().hidden(),
-        /// Accepted with --compat leader-elector and instana, without effect: no candidate claims a lock that is still
-        /// held
-        initial_wait: Flag<bool> = Takes::switch().hidden(),
-        /// Accepted with --compat nais: the same as --telemetry
-        probe_address: Flag<String> = Takes::text("ADDRESS").hidden(),
-        /// Accepted with --compat nais: the same as --probe-address
-        metrics_address: Flag<String> = Takes::text("ADDRESS").hidden(),
-    }
-}
 
 type FlagOf = fn(&mut RunFlags) -> &mut Setting;
 
 /// The variables of nais' elector, and the flags that they set. `ELECTOR_PATH`, `ELECTOR_GET_URL` and `ELECTOR_SSE_URL`
 /// are missing, because they are for the application and not for the sidecar.
-pub(super) const NAIS_VARIABLES: [(&str, FlagOf); 7] = [
+const NAIS_VARIABLES: [(&str, FlagOf); 7] = [
     ("ELECTOR_ELECTION", |flags| &mut flags.lock.election),
     ("ELECTOR_ELECTION_NAMESPACE", |flags| &mut flags.lock.namespace),
     ("ELECTOR_HTTP", |flags| &mut flags.http.http),
@@ -86,10 +67,10 @@ fn check_flags_of_leader_elector(flags: &CompatFlags, compat: Option<Compat>, fa
 fn apply_variables(flags: &mut RunFlags, environment: &ProcessEnvironment) {
     for (variable, flag_of) in NAIS_VARIABLES {
         let flag = flag_of(flags);
-        if let Some((_, value)) = environment.elector.iter().find(|(name, _)| *name == variable)
+        if let Some(value) = (environment.elector_variable)(variable)
             && !flag.is_set()
         {
-            flag.set_by(variable, value);
+            flag.set_by(variable, &value);
         }
     }
 }

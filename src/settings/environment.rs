@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 
-use super::compat::NAIS_VARIABLES;
 use crate::input::{StoreEnvironment, text_of};
 
 /// The election's label of this pod, from the downward API. It has no flag, because an empty value has a meaning.
@@ -32,8 +31,8 @@ pub struct ProcessEnvironment {
     pub session_ttl: Option<String>,
     /// Reads the IP addresses of all network interfaces.
     pub own_ips: fn() -> Vec<IpAddr>,
-    /// The variables of nais' elector that are set, for example `ELECTOR_HTTP`.
-    pub elector: Vec<(&'static str, String)>,
+    /// Reads a variable of nais' elector, for example `ELECTOR_HTTP`.
+    pub elector_variable: fn(&str) -> Option<String>,
 }
 
 impl ProcessEnvironment {
@@ -49,7 +48,7 @@ impl ProcessEnvironment {
             has_failover_time: text_of("BELLWETHER_FAILOVER_TIME").is_some(),
             session_ttl: text_of(SESSION_TTL_VARIABLE),
             own_ips,
-            elector: NAIS_VARIABLES.into_iter().filter_map(|(name, _)| Some((name, text_of(name)?))).collect(),
+            elector_variable: text_of,
         }
     }
 }

@@ -3,10 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use super::RunFlags;
 use super::environment::ProcessEnvironment;
-use super::leader_port::{is_of_a_service, parse_advertise};
+use super::leader_port::{LeaderPortFlags, is_of_a_service, parse_advertise};
 use super::listen::{HEARTBEAT_PORT, parse_heartbeat_port};
+use super::related::RelatedFlags;
 use crate::election::{LockKind, Participation, RecordKind};
 use crate::health::HostPort;
 use crate::heartbeat::HeartbeatConfig;
@@ -32,13 +32,15 @@ flags! {
 
 /// `None`: there is no deputy, this sidecar only observes, or a fault was added.
 pub(super) fn parse_heartbeat(
-    all: &RunFlags,
+    flags: &DeputyFlags,
+    port_flags: &LeaderPortFlags,
+    related: &RelatedFlags<'_>,
     lock: Option<&StoreDescription>,
     part: Option<Participation>,
     environment: &ProcessEnvironment,
     faults: &mut Faults,
 ) -> Option<HeartbeatConfig> {
-    let DeputyFlags { failover_time, heartbeat_port, machine } = &all.deputy;
+    let DeputyFlags { failover_time, heartbeat_port, machine } = flags;
     let given = heartbeat_port.text().filter(|text| !is_of_a_service(heartbeat_port, text, environment));
     if !failover_time.is_set() {
         let why = "has no effect without --failover-time; add for example --failover-time 3s, or leave it out";
@@ -50,8 +52,8 @@ pub(super) fn parse_heartbeat(
         }
         return None;
     }
-    if let Some(why) = why_no_deputy(all, lock) {
-        faults.refuse(&[failover_time, &all.lock.lock], why);
+    if let Some(why) = why_no_deputy(related, lock) {
+        faults.refuse(&[failover_time, &related.lock.lock], why);
         return None;
     }
     let listen =
@@ -60,10 +62,10 @@ pub(super) fn parse_heartbeat(
     if part == Some(Participation::Observer) {
         return None;
     }
-    let (host, given_port) = parse_advertise(all, (failover_time, heartbeat_port), listen, environment, faults)?;
-    if given_port.is_some() && !all.leader_port.leader_port.is_set() {
+    let (host, given_port) = parse_advertise(port_flags, (failover_time, heartbeat_port), listen, environment, faults)?;
+    if given_port.is_some() && !port_flags.leader_port.is_set() {
         let why = "has a port, which is only for --leader-port; leave the port out, and use --heartbeat-port";
-        faults.refuse(&[&all.leader_port.advertise], why);
+        faults.refuse(&[&port_flags.advertise], why);
     }
     let mut listen = listen?;
     if given.is_none() && host.parse::<Ipv6Addr>().is_err() {
@@ -73,8 +75,8 @@ pub(super) fn parse_heartbeat(
     Some(HeartbeatConfig { listen, advertise, machine: faults.read(machine).ok()? })
 }
 
-fn why_no_deputy(all: &RunFlags, lock: Option<&StoreDescription>) -> Option<&'static str> {
-    if all.queue().is_some() {
+fn why_no_deputy(related: &RelatedFlags<'_>, lock: Option<&StoreDescription>) -> Option<&'static str> {
+    if related.queue().is_some() {
         return Some("cannot be used with --lock queue, whose keys cannot name a deputy; leave it out");
     }
     (lock?.kind() == LockKind::Record(RecordKind::Plain)).then_some(

@@ -1,6 +1,6 @@
 //! The label of the pod: its key, its values, and the API server that stores it.
 
-use super::lock_label::{lock_label_key, lock_label_value};
+use super::lock_label::{ELECTION_KEY, lock_label_key, lock_label_value};
 use super::own_pod::{PodFlags, PodNames, PodSettings};
 use crate::input::{FaultPhrase, Faults, Flag, Takes, check_election, check_label_key, flags, redacted_path};
 use crate::pod::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
@@ -8,7 +8,6 @@ use crate::stores::contract::StoreDescription;
 use crate::stores::kubernetes::ApiServerAccess;
 use crate::stores::lease::{NoApiServer, find_api_server};
 
-pub(super) const ELECTION_KEY: &str = "bellwether.dev/election";
 const TERM_KEY: &str = "bellwether.dev/term";
 
 /// The role label of Bellwether, or of another tool that users may migrate from.

@@ -3,13 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::listen::{loopbacks, parse_leader_port};
+use super::related::RelatedFlags;
 use crate::api::HttpListen;
 use crate::election::Participation;
 use crate::health::HostPort;
 use crate::ids::{Address, Protocol};
 use crate::input::{FaultPhrase, Faults, Flag, Setting, Takes, flags, whole_number};
 use crate::leader_port::LeaderPortConfig;
-use crate::settings::RunFlags;
 use crate::settings::environment::ProcessEnvironment;
 
 /// The longest name that DNS allows.
@@ -39,14 +39,14 @@ flags! {
 
 /// `None`: the port is off, or a fault was added. `http` are the addresses of the local API.
 pub(super) fn parse_port(
-    all: &RunFlags,
+    flags: &LeaderPortFlags,
+    related: &RelatedFlags<'_>,
     part: Option<Participation>,
     http: &[HttpListen],
     environment: &ProcessEnvironment,
     faults: &mut Faults,
 ) -> Option<LeaderPortConfig> {
-    let flags = &all.leader_port;
-    let only_for_port = Some(&*flags.advertise).filter(|_| !all.deputy.failover_time.is_set());
+    let only_for_port = Some(&*flags.advertise).filter(|_| !related.failover_time.is_set());
     let of_candidates = [&*flags.forward].into_iter().chain(only_for_port);
     let Some(given) = flags.leader_port.text().filter(|it| !is_of_a_service(&flags.leader_port, it, environment))
     else {
@@ -57,7 +57,7 @@ pub(super) fn parse_port(
         }
         return None;
     };
-    if let Some(lock) = all.queue() {
+    if let Some(lock) = related.queue() {
         let why = "which cannot store the leader's address; leave it out, or use --lock etcd on all replicas";
         faults.refuse(&[&flags.leader_port, lock], &format!("cannot be used with --lock queue, {why}"));
         return None;
@@ -67,12 +67,12 @@ pub(super) fn parse_port(
     if part == Some(Participation::Observer) {
         for flag in of_candidates {
             let why = "has no effect with --never-lead, which needs only --leader-port; leave it out";
-            faults.refuse_if_set(&[flag, &all.part.never_lead], why);
+            faults.refuse_if_set(&[flag, &related.part.never_lead], why);
         }
         return Some(LeaderPortConfig { listen: listen?, protocol: protocol?, forward: None, advertise: None });
     }
-    let forward = parse_forward(all, listen, http, faults);
-    let advertise = parse_advertise(all, (&flags.leader_port, &flags.leader_port), listen, environment, faults);
+    let forward = parse_forward(flags, related, listen, http, faults);
+    let advertise = parse_advertise(flags, (&flags.leader_port, &flags.leader_port), listen, environment, faults);
     let (listen, protocol, forward, (host, given_port)) = (listen?, protocol?, forward?, advertise?);
     let advertise = HostPort { host, port: given_port.unwrap_or(listen.port()) };
     // It is no fault, because a container's leader port can be published under that number.
@@ -102,17 +102,23 @@ fn parse_application_port(text: &str) -> Result<u16, FaultPhrase> {
     port_number(text).ok_or(why.into())
 }
 
-fn parse_forward(all: &RunFlags, listen: Option<SocketAddr>, http: &[HttpListen], faults: &mut Faults) -> Option<u16> {
-    let flag = &all.leader_port.forward;
+fn parse_forward(
+    flags: &LeaderPortFlags,
+    related: &RelatedFlags<'_>,
+    listen: Option<SocketAddr>,
+    http: &[HttpListen],
+    faults: &mut Faults,
+) -> Option<u16> {
+    let flag = &flags.forward;
     let Some(port) = faults.read(flag).ok()? else {
         faults.missing(flag, "--leader-port needs the port of the application, for example --forward 8080");
         return None;
     };
     let is_reached = |listener: &HttpListen| loopbacks(port).iter().any(|target| target.collides_with(listener));
     let (other, what) = if listen.is_some_and(|listen| is_reached(&HttpListen::Tcp(listen))) {
-        (&*all.leader_port.leader_port, "the leader port itself")
+        (&*flags.leader_port, "the leader port itself")
     } else if http.iter().any(is_reached) {
-        (&*all.http.http, "the local API, which would then accept POST /resign from other machines")
+        (related.http, "the local API, which would then accept POST /resign from other machines")
     } else {
         return Some(port);
     };
@@ -122,13 +128,12 @@ fn parse_forward(all: &RunFlags, listen: Option<SocketAddr>, http: &[HttpListen]
 
 /// The host of `--advertise`, and its port if it has one. `wanted_by` needs it, and `port_flag` sets `listen`.
 pub(super) fn parse_advertise(
-    all: &RunFlags,
+    flags: &LeaderPortFlags,
     (wanted_by, port_flag): (&Setting, &Setting),
     listen: Option<SocketAddr>,
     environment: &ProcessEnvironment,
     faults: &mut Faults,
 ) -> Option<(String, Option<u16>)> {
-    let flags = &all.leader_port;
     let (host, port) = match faults.read(&flags.advertise).ok()? {
         Some(given) => given,
         None if environment.store.in_cluster => {
@@ -219,8 +224,7 @@ fn port_number(text: &str) -> Option<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::testing::{config, fault, in_a_pod, outside_a_cluster, parse_in};
-    use crate::sidecar::Config;
+    use crate::settings::testing::{config, fault, outside_a_cluster, parse_in};
 
     const ON: &str = "--leader-port [::]:4042 --forward 8080";
 
@@ -271,17 +275,6 @@ mod tests {
         }
         let elsewhere = parse_in(&outside_a_cluster(), ON).expect_err("there is no default");
         assert!(elsewhere[0].starts_with("--advertise: is missing"), "{elsewhere:?}");
-    }
-
-    #[test]
-    fn the_variable_of_a_service_does_not_turn_the_port_on() {
-        let mut flags = RunFlags::default();
-        flags.lock.election.set("web");
-        flags.lock.lock.set("lease");
-        flags.leader_port.leader_port.set_by("BELLWETHER_LEADER_PORT", "tcp://10.96.0.7:80");
-        let mut faults = Faults::default();
-        let config = Config::parse(&flags, None, &in_a_pod(), &mut faults);
-        assert_eq!(faults.finish(config).map(|config| config.leader_port), Ok(None));
     }
 
     #[test]

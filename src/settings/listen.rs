@@ -3,7 +3,6 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use super::RunFlags;
 use crate::api::HttpListen;
 use crate::input::{FaultPhrase, Faults, Flag, Setting, Takes, clean, flags, whole_number};
 
@@ -46,17 +45,15 @@ pub(super) fn parse_listeners(
 }
 
 pub(super) fn find_collisions(
-    flags: &RunFlags,
+    flags: &HttpFlags,
     listen: &[HttpListen],
-    [telemetry, leader_port, heartbeat]: [Option<SocketAddr>; 3],
+    ports: [(&Setting, Option<SocketAddr>); 3],
     faults: &mut Faults,
 ) {
     let mut seen: Vec<(&Setting, HttpListen)> = Vec::new();
-    let http = listen.iter().cloned().map(|address| (&*flags.http.http, address));
-    let telemetry = telemetry.map(|address| (&*flags.http.telemetry, HttpListen::Tcp(address)));
-    let leader_port = leader_port.map(|address| (&*flags.leader_port.leader_port, HttpListen::Tcp(address)));
-    let heartbeat = heartbeat.map(|address| (&*flags.deputy.heartbeat_port, HttpListen::Tcp(address)));
-    for (flag, address) in http.chain(telemetry).chain(leader_port).chain(heartbeat) {
+    let http = listen.iter().cloned().map(|address| (&*flags.http, address));
+    let ports = ports.into_iter().filter_map(|(flag, address)| Some((flag, HttpListen::Tcp(address?))));
+    for (flag, address) in http.chain(ports) {
         match seen.iter().find(|(_, other)| address.collides_with(other)) {
             Some((other_flag, other)) => {
                 let both = [flag, other_flag];

@@ -3,8 +3,9 @@
 
 use ring::digest::{SHA256, digest};
 
-use super::labels::ELECTION_KEY;
 use crate::stores::contract::StoreDescription;
+
+pub(super) const ELECTION_KEY: &str = "bellwether.dev/election";
 
 const LOCK_KEY: &str = "bellwether.dev/lock";
 const KEY_SUFFIX: &str = ".lock";

@@ -1,59 +1,35 @@
 //! Turns flags and environment into a [`Config`], or reports every fault in them.
 
-use super::app_health::{AppHealthFlags, parse_app_health};
-use super::candidate::{CandidateFlags, parse_candidate};
-use super::compat::{CompatFlags, translate};
+use std::net::SocketAddr;
+
+use super::app_health::parse_app_health;
+use super::candidate::parse_candidate;
+use super::compat::translate;
 use super::environment::ProcessEnvironment;
-use super::heartbeat::{DeputyFlags, parse_heartbeat};
-use super::labels::{LabelFlags, parse_pod_label};
-use super::leader_port::{LeaderPortFlags, parse_port};
-use super::listen::{HttpFlags, find_collisions, parse_listeners};
-use super::log::{LogFlags, parse_log};
+use super::heartbeat::parse_heartbeat;
+use super::labels::parse_pod_label;
+use super::leader_port::parse_port;
+use super::listen::{find_collisions, parse_listeners};
+use super::log::parse_log;
 use super::own_pod::PodSettings;
-use super::part::{PartFlags, observe_without_election_label, parse_part};
-use super::preference::{PreferenceFlags, parse_preference};
-use super::state_dir::{StateFlags, parse_state_dir};
-use super::timings::{TimingFlags, check_timings, parse_timings};
-use super::work::{CommandFlags, WorkFlags, parse_work};
+use super::part::{observe_without_election_label, parse_part};
+use super::preference::parse_preference;
+use super::run_flags::RunFlags;
+use super::state_dir::parse_state_dir;
+use super::timings::{check_timings, parse_timings};
+use super::work::{CommandFlags, parse_work};
 use crate::api::{HttpConfig, HttpListen};
 use crate::driver::ElectionConfig;
 use crate::election::Participation;
 use crate::health::PodHealthConfig;
-use crate::input::{Faults, Setting, flags};
+use crate::heartbeat::HeartbeatConfig;
+use crate::input::{Faults, Setting};
+use crate::leader_port::LeaderPortConfig;
 use crate::pod::PodLabelConfig;
 use crate::sidecar::Config;
 use crate::stores::contract::Store;
-use crate::stores::etcd::EtcdFlags;
 use crate::stores::lease::LeaseByKubeconfig;
-use crate::stores::settings::LockFlags;
 use crate::timings::StopTime;
-
-flags! {
-    /// All flags of `bellwether run`, in the order of its help.
-    pub struct RunFlags {
-        lock: LockFlags,
-        candidate: CandidateFlags,
-        preference: PreferenceFlags,
-        part: PartFlags,
-        timings: TimingFlags,
-        deputy: DeputyFlags,
-        app_health: AppHealthFlags,
-        http: HttpFlags,
-        leader_port: LeaderPortFlags,
-        work: WorkFlags,
-        compat: CompatFlags,
-        label: LabelFlags,
-        state: StateFlags,
-        log: LogFlags,
-    }
-}
-
-impl RunFlags {
-    /// `--lock` if it is `queue`, also if other settings of the lock are wrong.
-    pub(super) fn queue(&self) -> Option<&Setting> {
-        Some(&*self.lock.lock).filter(|lock| lock.text() == Some(EtcdFlags::QUEUE))
-    }
-}
 
 impl Config {
     /// Parses everything `bellwether run` was given, or with a command `bellwether exec`. It adds all faults, not only
@@ -80,17 +56,18 @@ impl Config {
         if let (Some(lock), Some(timings)) = (lock, &timings) {
             check_timings(&flags.timings, lock, timings, faults);
         }
-        let part = parse_part(&flags, faults);
+        let related = flags.related();
+        let part = parse_part(&flags.part, &flags.app_health, &flags.work, faults);
         if command.is_some() && part == Some(Participation::Observer) {
             let why = "is set, and the command of bellwether exec would never run; leave it out, or use bellwether run";
             faults.refuse(&[&flags.part.never_lead], why);
         }
-        let preference = parse_preference(&flags, part, faults);
+        let preference = parse_preference(&flags.preference, &related, part, faults);
         let (listen, allow_remote_resign, telemetry) = parse_listeners(&flags.http, faults);
-        let leader_port = parse_port(&flags, part, &listen, environment, faults);
-        let heartbeat = parse_heartbeat(&flags, lock, part, environment, faults);
-        let ports = [telemetry, leader_port.as_ref().map(|it| it.listen), heartbeat.as_ref().map(|it| it.listen)];
-        find_collisions(&flags, &listen, ports, faults);
+        let leader_port = parse_port(&flags.leader_port, &related, part, &listen, environment, faults);
+        let heartbeat = parse_heartbeat(&flags.deputy, &flags.leader_port, &related, lock, part, environment, faults);
+        let ports = ports(&flags, telemetry, leader_port.as_ref(), heartbeat.as_ref());
+        find_collisions(&flags.http, &listen, ports, faults);
         let pod_settings = PodSettings {
             flags: &flags.label.pod,
             identity: candidate.as_ref().map(|candidate| candidate.identity.as_str()),
@@ -105,7 +82,7 @@ impl Config {
         };
         let app_health = parse_app_health(&flags.app_health, of_pod, faults);
         let log = parse_log(&flags.log, faults);
-        let state_dir = parse_state_dir(&flags, lock, faults);
+        let state_dir = parse_state_dir(&flags.state, &related, lock, faults);
 
         let candidate = candidate?;
         let mut config = Self {
@@ -137,6 +114,20 @@ impl Config {
     }
 }
 
+/// Pairs each address besides those of the local API with the flag that sets it.
+fn ports<'a>(
+    flags: &'a RunFlags,
+    telemetry: Option<SocketAddr>,
+    leader_port: Option<&LeaderPortConfig>,
+    heartbeat: Option<&HeartbeatConfig>,
+) -> [(&'a Setting, Option<SocketAddr>); 3] {
+    [
+        (&*flags.http.telemetry, telemetry),
+        (&*flags.leader_port.leader_port, leader_port.map(|it| it.listen)),
+        (&*flags.deputy.heartbeat_port, heartbeat.map(|it| it.listen)),
+    ]
+}
+
 /// Warnings about settings that are allowed but may cause trouble, one sentence each.
 fn warnings(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
@@ -163,7 +154,7 @@ mod tests {
 
     use super::*;
     use crate::ids::{Epoch, Identity, PodRevision};
-    use crate::settings::testing::{config, fault, outside_a_cluster, parse_in};
+    use crate::settings::testing::{config, fault, in_a_pod, outside_a_cluster, parse_in};
     use crate::settings::{default_http, default_telemetry};
     use crate::telemetry::logs::{LogConfig, LogFormat, LogLevel};
     use crate::timings::{Timings, TimingsRequest};
@@ -295,5 +286,16 @@ mod tests {
             assert!(fault(flags).contains(why), "{flags}: {}", fault(flags));
         }
         assert_eq!(config("--lock lease --lease-ttl 3s").election.timings.keepalive_interval(), Duration::from_secs(1));
+    }
+
+    #[test]
+    fn the_variable_of_a_service_does_not_turn_the_port_on() {
+        let mut flags = RunFlags::default();
+        flags.lock.election.set("web");
+        flags.lock.lock.set("lease");
+        flags.leader_port.leader_port.set_by("BELLWETHER_LEADER_PORT", "tcp://10.96.0.7:80");
+        let mut faults = Faults::default();
+        let config = Config::parse(&flags, None, &in_a_pod(), &mut faults);
+        assert_eq!(faults.finish(config).map(|config| config.leader_port), Ok(None));
     }
 }

@@ -1,9 +1,10 @@
 //! Whether this sidecar is a candidate or an observer.
 
+use super::app_health::AppHealthFlags;
+use super::work::WorkFlags;
 use crate::election::Participation;
 use crate::input::{Faults, Flag, Setting, Takes, flags};
 use crate::pod::{LabelOffReason, PodLabelConfig};
-use crate::settings::RunFlags;
 use crate::settings::environment::{POD_ELECTION_VARIABLE, ProcessEnvironment};
 use crate::sidecar::Config;
 
@@ -21,12 +22,17 @@ impl PartFlags {
     }
 }
 
-pub(super) fn parse_part(flags: &RunFlags, faults: &mut Faults) -> Option<Participation> {
-    if !faults.read_or(&flags.part.never_lead, false)? {
+pub(super) fn parse_part(
+    flags: &PartFlags,
+    app_health: &AppHealthFlags,
+    work: &WorkFlags,
+    faults: &mut Faults,
+) -> Option<Participation> {
+    if !faults.read_or(&flags.never_lead, false)? {
         return Some(Participation::Candidate);
     }
-    for of_leaders_only in [&flags.app_health.app_health, &flags.work.on_lead, &flags.work.on_stand_down] {
-        flags.part.refuse_for_observer(of_leaders_only, faults);
+    for of_leaders_only in [&app_health.app_health, &work.on_lead, &work.on_stand_down] {
+        flags.refuse_for_observer(of_leaders_only, faults);
     }
     Some(Participation::Observer)
 }

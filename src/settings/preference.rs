@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use super::related::RelatedFlags;
 use crate::election::Participation;
 use crate::ids::Priority;
 use crate::input::{FaultPhrase, Faults, Flag, HumanDuration, Takes, flags, parse_duration, whole_number};
-use crate::settings::RunFlags;
 use crate::sidecar::Preference;
 
 /// Enough for a priority for each candidate of the largest election.
@@ -26,18 +26,22 @@ flags! {
     }
 }
 
-pub(super) fn parse_preference(all: &RunFlags, part: Option<Participation>, faults: &mut Faults) -> Option<Preference> {
-    let flags = &all.preference;
+pub(super) fn parse_preference(
+    flags: &PreferenceFlags,
+    related: &RelatedFlags<'_>,
+    part: Option<Participation>,
+    faults: &mut Faults,
+) -> Option<Preference> {
     let priority = faults.read_or(&flags.priority, 0);
     let prefer_after = faults.read(&flags.prefer_after).ok();
     let in_use =
         [(&*flags.priority, priority.is_some_and(|n| n > 0)), (&*flags.prefer_after, prefer_after.flatten().is_some())];
     for (flag, _) in in_use.into_iter().filter(|(_, is_in_use)| *is_in_use) {
-        if let Some(lock) = all.queue() {
+        if let Some(lock) = related.queue() {
             let why = "in which the oldest key leads; leave it out, or use --lock etcd on all replicas";
             faults.refuse(&[flag, lock], &format!("cannot be used with --lock queue, {why}"));
         } else if part == Some(Participation::Observer) {
-            all.part.refuse_for_observer(flag, faults);
+            related.part.refuse_for_observer(flag, faults);
         }
     }
     Some(Preference { priority: Priority(priority?), prefer_after: prefer_after? })

@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use super::related::RelatedFlags;
 use crate::input::{Faults, Flag, Takes, flags};
-use crate::settings::RunFlags;
 use crate::stores::contract::StoreDescription;
 
 /// The most symbolic links that Linux follows in one path.
@@ -22,13 +22,14 @@ flags! {
 
 /// The folder; `None`: not set, of no use, or wrong.
 pub(super) fn parse_state_dir(
-    flags: &RunFlags,
+    flags: &StateFlags,
+    related: &RelatedFlags<'_>,
     lock: Option<&StoreDescription>,
     faults: &mut Faults,
 ) -> Option<PathBuf> {
-    let flag = &flags.state.state_dir;
+    let flag = &flags.state_dir;
     let path = flag.path()?;
-    if let Some(lock) = flags.queue() {
+    if let Some(lock) = related.queue() {
         let queue = "--lock queue, which cannot store which process leads";
         // The packaged service sets the variable for every store.
         match flag.origin() {
@@ -46,7 +47,7 @@ pub(super) fn parse_state_dir(
     if lock_dir.and_then(location).is_some_and(|lock_dir| Some(lock_dir) == location(&path)) {
         let why =
             "is the folder of the lock (--lock-dir), which all replicas share; give this sidecar a folder of its own";
-        faults.refuse(&[flag, &flags.lock.stores.file.lock_dir], why);
+        faults.refuse(&[flag, &related.lock.stores.file.lock_dir], why);
         return None;
     }
     Some(path)

@@ -24,7 +24,7 @@ pub(crate) fn outside_a_cluster() -> ProcessEnvironment {
         has_failover_time: false,
         session_ttl: None,
         own_ips: || vec![[127, 0, 0, 1].into(), [10, 1, 0, 7].into()],
-        elector: Vec::new(),
+        elector_variable: |_| None,
     }
 }
 

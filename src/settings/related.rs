@@ -1,0 +1,21 @@
+//! The flags that other groups of flags depend on, or conflict with.
+
+use super::part::PartFlags;
+use crate::input::Setting;
+use crate::stores::etcd::EtcdFlags;
+use crate::stores::settings::LockFlags;
+
+/// What the parser of a group may read besides its own flags.
+pub(super) struct RelatedFlags<'a> {
+    pub(super) lock: &'a LockFlags,
+    pub(super) part: &'a PartFlags,
+    pub(super) failover_time: &'a Setting,
+    pub(super) http: &'a Setting,
+}
+
+impl RelatedFlags<'_> {
+    /// `--lock` if it is `queue`, also if other settings of the lock are wrong.
+    pub(super) fn queue(&self) -> Option<&Setting> {
+        Some(&*self.lock.lock).filter(|lock| lock.text() == Some(EtcdFlags::QUEUE))
+    }
+}
