@@ -17,7 +17,7 @@ use super::cost_keeper::LabelledPod;
 use super::events::EventRecorder;
 use super::metadata::{LabelPlan, OwnPodHistory, PodMetadata, UnconfirmedPatch};
 use super::others::OtherPods;
-use super::pods::{PatchFuture, PodWatch, Pods, Selection};
+use super::pods::{PatchFuture, Pods, Selection, TRIES_MAX, WatchState};
 use super::report::{KubernetesReport, PodLife, ReportSender};
 use crate::election::{Publication, Role};
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
@@ -25,9 +25,6 @@ use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 /// How long the new leader removes the label from other pods before it sets its own. There may be many pods, or
 /// conflicts.
 const STRIP_FIRST_TIMEOUT: Duration = Duration::from_millis(500);
-/// How often a patch is tried. After a conflict the pod is read again and a new patch is made. Three conflicts in a row
-/// mean that another writer changes the pod all the time. Then the labeller pauses.
-pub(super) const TRIES_MAX: usize = 3;
 /// How long a new round waits for an earlier patch. A patch takes milliseconds: one that takes longer is delayed
 /// somewhere.
 const PATCH_RESULT_TIMEOUT: Duration = Duration::from_millis(100);
@@ -88,14 +85,6 @@ struct ObservedPod {
     /// Another writer has changed the pod since.
     stale: bool,
     watch_state: WatchState,
-}
-
-/// How this program learns of changes after a list.
-pub(super) enum WatchState {
-    /// From a watch that must still be opened, from this version on.
-    NotOpen(String),
-    /// From this watch.
-    Open(PodWatch),
 }
 
 struct PendingPatch {

@@ -15,9 +15,8 @@ use tracing::warn;
 
 use super::backoff::ApiBackoff;
 use super::cost_keeper::LabelledPod;
-use super::labeller::TRIES_MAX;
 use super::metadata::{LabelPlan, PodMetadata};
-use super::pods::Pods;
+use super::pods::{Pods, TRIES_MAX};
 use super::report::{KubernetesReport, ReportSender};
 use crate::backoff::Backoff;
 use crate::clock;

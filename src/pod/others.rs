@@ -6,9 +6,8 @@ use futures_util::FutureExt;
 use tokio::sync::mpsc;
 
 use super::changes::ObjectChange;
-use super::labeller::{TRIES_MAX, WatchState};
 use super::metadata::{LabelPlan, PodMetadata};
-use super::pods::{Pods, Selection};
+use super::pods::{Pods, Selection, TRIES_MAX, WatchState};
 use super::report::{KubernetesReport, ReportSender};
 use crate::ids::{Identity, Term};
 use crate::input::check_pod_name;

@@ -58,6 +58,10 @@ pub(super) struct PodPage {
     pub(super) next: Option<String>,
 }
 
+/// How often a patch is tried. After a conflict the pod is read again and a new patch is made. Three conflicts in a row
+/// mean that another writer changes the pod all the time. Then the labeller pauses.
+pub(super) const TRIES_MAX: usize = 3;
+
 /// A patch on its way. Its result comes within the time limit of a call.
 pub(super) type PatchFuture = BoxFuture<'static, Result<PartialObjectMeta<ApiPod>, ApiFault>>;
 
@@ -271,6 +275,14 @@ impl Pods {
             Err(fault) => Err(self.report_failure(Selection::Own, fault).await),
         }
     }
+}
+
+/// How this program learns of changes after a list.
+pub(super) enum WatchState {
+    /// From a watch that must still be opened, from this version on.
+    NotOpen(String),
+    /// From this watch.
+    Open(PodWatch),
 }
 
 /// An open watch. It ends after a while: then list again and open a new one.

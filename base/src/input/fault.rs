@@ -1,9 +1,9 @@
 //! Faults in settings. All of them are collected. Each names the setting, the cause and the fix.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::path::Path;
 
+use super::text::FaultPhrase;
 use crate::files::FileFault;
 use crate::input::{Flag, Setting, redacted};
 
@@ -29,9 +29,6 @@ impl fmt::Display for ConfigFault {
 }
 
 impl std::error::Error for ConfigFault {}
-
-/// Why a text is not a valid value, as a phrase that follows the quoted text: `has no port; write for example …`.
-pub type FaultPhrase = Cow<'static, str>;
 
 /// One of the functions of [`super::names`].
 pub type NameCheck = fn(&str) -> Result<(), FaultPhrase>;

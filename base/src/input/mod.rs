@@ -13,10 +13,10 @@ pub use self::duration::{HumanDuration, parse_duration};
 pub use self::environment::{
     ElectionVariables, LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, StoreEnvironment, VARIABLE_PREFIX, text_of, variable,
 };
-pub use self::fault::{AlreadyReported, ConfigFault, FaultPhrase, Faults, NameCheck};
+pub use self::fault::{AlreadyReported, ConfigFault, Faults, NameCheck};
 pub use self::flag::{Flag, Setting};
 pub use self::names::*;
 pub use self::text::{
-    clean, is_unprintable, password_of, printable, redacted, redacted_path, shell_word, whole_number,
+    FaultPhrase, clean, is_unprintable, password_of, printable, redacted, redacted_path, shell_word, whole_number,
 };
 pub use crate::flags;

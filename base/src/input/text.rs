@@ -7,16 +7,18 @@
 //! * Commands are used unchanged.
 //! * From a password, one newline at the end is removed.
 
+use std::borrow::Cow;
 use std::path::Path;
 use std::str::FromStr;
-
-use super::FaultPhrase;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 const QUOTES: [char; 2] = ['"', '\''];
 
 /// Errors do not show longer values. No valid setting is this long, but the content of a file can be.
 const SHOWN_BYTES_MAX: usize = 600;
+
+/// Why a text is not a valid value, as a phrase that follows the quoted text: `has no port; write for example …`.
+pub type FaultPhrase = Cow<'static, str>;
 
 /// The value without the characters around it that do not belong to it.
 pub fn clean(text: &str) -> &str {

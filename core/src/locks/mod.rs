@@ -45,6 +45,7 @@ mod server;
 mod session;
 mod shard_messages;
 mod shards;
+mod unknown_reason;
 mod upkeep;
 mod watch;
 
@@ -61,7 +62,7 @@ pub use ids::{
 pub use member_records::{FAILING_NAMED_MAX, Failing, Mark, MemberState, Note};
 pub use messages::{
     Counts, Grant, LockEffect, LockEvent, LockNotice, LockSettings, REPLY_TIMEOUT, Reply, Request, RequestKind,
-    UnknownReason, VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, WAITERS_MAX,
+    VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, WAITERS_MAX,
 };
 pub use process::Locks;
 pub use shard_messages::{
@@ -69,3 +70,4 @@ pub use shard_messages::{
     SHARED_OWNER, ShardList, ShardReply, ShardRequest, ShardRequestKind, StoppingShard,
 };
 pub use shards::{Weights, assign};
+pub use unknown_reason::UnknownReason;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ids::{GroupName, Owner};
-use super::messages::UnknownReason;
+use super::unknown_reason::UnknownReason;
 use crate::ids::{Epoch, Revision};
 
 /// How many groups one process may have members in. Each is a label of the metrics, and is read at each renewal.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::queue::queue_key;
+use super::store::queue_key;
 use super::{EtcdStore, StoreRefusal};
 use crate::election::etcd::{Body, CandidateKey, LockKey, MovedKeys};
 use crate::ids::{Identity, LeaseId};

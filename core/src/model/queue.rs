@@ -37,8 +37,3 @@ impl EtcdStore {
         self.put_key(key);
     }
 }
-
-/// The name of the key in a queue that is attached to this lease.
-pub(super) fn queue_key(lease: LeaseId) -> Identity {
-    Identity::new(&format!("{:x}", lease.0))
-}

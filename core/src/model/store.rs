@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::queue::queue_key;
 use super::{Behaviour, CandidateCall, ClaimStore, OperatorAction, StoreKind, StoreRefusal};
 use crate::election::etcd::{
     Alarms, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, ClaimGuard,
@@ -418,4 +417,9 @@ impl EtcdStore {
         });
         Ok(())
     }
+}
+
+/// The name of the key in a queue that is attached to this lease.
+pub(super) fn queue_key(lease: LeaseId) -> Identity {
+    Identity::new(&format!("{:x}", lease.0))
 }

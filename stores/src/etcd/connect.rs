@@ -2,7 +2,6 @@
 //! would lack its cause. A server that refuses a client certificate does so after the handshake, by closing the
 //! connection. The user must then learn that the server asked for a certificate, and only the handshake shows that.
 
-use std::error::Error as StdError;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -17,7 +16,6 @@ use rustls::client::ResolvesClientCert;
 use rustls::pki_types::ServerName;
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, SignatureScheme};
-use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tokio_rustls::TlsConnector;
@@ -25,8 +23,8 @@ use tonic::codegen::http::Uri;
 use tower::Service;
 
 use super::coalescing_stream::CoalescingStream;
-use super::error::{call_error, from_transport_error};
-use super::lock::{TaskReport, report};
+use super::error::{ConnectFailure, call_error, from_transport_error};
+use super::task_report::{TaskReport, report};
 use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent};
 use crate::ids::EndpointId;
 
@@ -53,11 +51,6 @@ impl Protocol {
 pub(super) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
-
-/// Why no connection was made. tonic passes this on as a source of its own error.
-#[derive(Debug, Error)]
-#[error("{}", .0.message)]
-pub(super) struct ConnectFailure(pub(super) CallError);
 
 /// The TLS settings for one endpoint.
 #[derive(Clone)]
@@ -274,9 +267,4 @@ impl Service<Uri> for EtcdConnector {
     fn call(&mut self, uri: Uri) -> Self::Future {
         Box::pin(self.clone().connect(uri))
     }
-}
-
-/// The connect failure, if this source of an error is one.
-pub(super) fn connect_failure<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a CallError> {
-    error.downcast_ref::<ConnectFailure>().map(|failure| &failure.0)
 }

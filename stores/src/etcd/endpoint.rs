@@ -21,7 +21,7 @@ use tower::{BoxError, ServiceExt as _};
 use super::connect::{ConnectionDiagnostics, ConnectionListener, EtcdConnector, Protocol, Tls};
 use super::credentials::{Credentials, TlsSetup, current_password};
 use super::error::{EtcdError, call_error, from_client_error, is_auth_disabled};
-use super::lock::TaskReport;
+use super::task_report::TaskReport;
 use super::{AuthConfig, EtcdConfig};
 use crate::election::etcd::{CallError, CallErrorKind};
 use crate::http_client;

@@ -5,10 +5,9 @@ use std::io;
 use std::path::PathBuf;
 
 use rustls::{AlertDescription, CertificateError};
+use thiserror::Error;
 use tonic::{Code, Status};
 
-use super::connect::connect_failure;
-use super::probe::unsupported;
 use crate::contract::StoreError;
 use crate::election::etcd::{CallError, CallErrorKind, Unsupported};
 use crate::files::FileFault;
@@ -55,6 +54,16 @@ impl From<EtcdError> for StoreError {
     }
 }
 
+/// Why no connection was made. tonic passes this on as a source of its own error.
+#[derive(Debug, Error)]
+#[error("{}", .0.message)]
+pub(super) struct ConnectFailure(pub(super) CallError);
+
+/// The connect failure, if this source of an error is one.
+fn connect_failure<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a CallError> {
+    error.downcast_ref::<ConnectFailure>().map(|failure| &failure.0)
+}
+
 /// A [`CallError`] of this kind.
 pub(super) fn call_error(kind: CallErrorKind, message: impl Into<String>) -> CallError {
     CallError { kind, message: message.into() }
@@ -94,6 +103,22 @@ pub(super) fn store_error(CallError { kind, message }: &CallError, prefix: &str)
 /// The error for an answer that lacks a field which etcd always sends.
 pub(super) fn missing_in_answer(what: &str) -> CallError {
     call_error(CallErrorKind::Other, format!("the answer lacks {what}"))
+}
+
+/// The error for a server that cannot hold a lock, with a message for the log.
+pub(super) fn unsupported(what: Unsupported) -> CallError {
+    let why = match what {
+        Unsupported::Learner => "this member is a learner, which cannot hold a lock until it is promoted",
+        Unsupported::GrpcProxy => {
+            "this is etcd grpc-proxy, which renews leases at its own intervals, so the end of a lock is not known; \
+             name the members of etcd instead"
+        }
+        Unsupported::Kine => {
+            "this is kine, which k3s uses instead of etcd; it does not renew leases, so it cannot hold a lock; use a \
+             real etcd"
+        }
+    };
+    call_error(CallErrorKind::Unsupported(what), why)
 }
 
 /// Whether a grant failed because the lease already exists.

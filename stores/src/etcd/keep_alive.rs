@@ -12,7 +12,7 @@ use tonic_prost::ProstCodec;
 
 use super::endpoint::{Endpoint, Service, Session};
 use super::error::{call_error, from_status, from_transport_error, missing_in_answer};
-use super::lock::TaskReport;
+use super::task_report::{TaskReport, report};
 use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent, Header};
 use crate::ids::{ClusterId, LeaseId, MemberId, RaftTerm, Revision, StreamId};
 
@@ -79,7 +79,7 @@ pub(super) async fn run(endpoint: &Endpoint, id: StreamId, channels: StreamChann
         }
         Err(error) => error,
     };
-    super::lock::report(&reports, EtcdEvent::StreamEnded { stream: id, error }).await;
+    report(&reports, EtcdEvent::StreamEnded { stream: id, error }).await;
 }
 
 /// Renews a lease over a stream of its own. Returns the seconds that the lease has left.
@@ -107,7 +107,7 @@ async fn serve(session: &Session, id: StreamId, channels: StreamChannels) -> Cal
         };
         session.note_data();
         let Some(header) = answer.header else { return missing_in_answer("its header") };
-        super::lock::report(
+        report(
             &channels.reports,
             EtcdEvent::KeepAliveAnswered { stream: id, header: header.into(), ttl_seconds: answer.ttl },
         )

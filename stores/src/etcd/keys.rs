@@ -4,9 +4,8 @@ use etcd_client::{GetOptions, KeyValue, ResponseHeader, SortOrder, SortTarget, T
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::error::missing_in_answer;
+use super::error::{missing_in_answer, unsupported};
 use super::held::HeldAccess;
-use super::probe::unsupported;
 use super::vetoes::VetoKeys;
 use crate::election::Readiness;
 use crate::election::etcd::{
@@ -18,8 +17,8 @@ use crate::ids::{ClusterId, Epoch, Identity, LeaseId, MemberId, Nonce, PodRevisi
 use crate::lock_key::LockKeyName;
 use crate::timestamps::{timestamp, wall_time};
 
-/// The version of the record, the announcement and the reset mark.
-pub(super) const RECORD_VERSION: u32 = 1;
+/// The version of the record and of the announcement.
+const RECORD_VERSION: u32 = 1;
 /// The version of the announcement of a lock key that was moved to another lease. Bellwether 0.3 ignores it. It would
 /// take one of version 1 for the sign of a restored store.
 const MOVED_ANNOUNCEMENT_VERSION: u32 = 2;

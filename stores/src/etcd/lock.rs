@@ -14,6 +14,7 @@ use super::endpoint::{CONNECT_TIMEOUT_MAX, ConnectionActivity, Endpoint};
 use super::error::{EtcdError, call_error};
 use super::keep_alive::KeepAliveRequest;
 use super::keys::ElectionKeys;
+use super::task_report::{TaskReport, report};
 use super::{EtcdConfig, calls, credentials, keep_alive, watch};
 use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
 use crate::election::etcd::{CallError, CallErrorKind, EtcdEffect, EtcdEvent, Request, WatchTarget};
@@ -60,18 +61,6 @@ struct StreamHandle {
     /// The state of its connection when the last keep-alive was sent.
     last_sent: ConnectionActivity,
     task: AbortHandle,
-}
-
-/// What the tasks report to the adapter.
-#[expect(clippy::large_enum_variant, reason = "nearly all reports are events, so a box would save nothing")]
-pub(super) enum TaskReport {
-    Event(EtcdEvent),
-    FilesRead(Result<Credentials, EtcdError>),
-}
-
-/// Reports an event. This fails only if the adapter was dropped, and then the event does not matter.
-pub(super) async fn report(reports: &mpsc::Sender<TaskReport>, event: EtcdEvent) {
-    let _adapter_gone = reports.send(TaskReport::Event(event)).await;
 }
 
 impl Etcd {

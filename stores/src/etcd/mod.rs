@@ -18,6 +18,7 @@ mod probe;
 mod records;
 mod settings;
 mod survey;
+mod task_report;
 mod version;
 mod vetoes;
 mod watch;

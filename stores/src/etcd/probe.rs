@@ -4,7 +4,7 @@ use hyper::StatusCode;
 use serde::Deserialize;
 
 use super::endpoint::{Endpoint, Session};
-use super::error::{call_error, from_client_error};
+use super::error::{from_client_error, unsupported};
 use super::keep_alive;
 use super::keys::header;
 use super::pool::CALL_TIMEOUT;
@@ -63,22 +63,6 @@ pub(super) async fn check_can_hold_locks(session: &Session) -> Result<Header, Ca
     }
     session.note_can_hold_locks();
     Ok(header)
-}
-
-/// The error for a server that cannot hold a lock, with a message for the log.
-pub(super) fn unsupported(what: Unsupported) -> CallError {
-    let why = match what {
-        Unsupported::Learner => "this member is a learner, which cannot hold a lock until it is promoted",
-        Unsupported::GrpcProxy => {
-            "this is etcd grpc-proxy, which renews leases at its own intervals, so the end of a lock is not known; \
-             name the members of etcd instead"
-        }
-        Unsupported::Kine => {
-            "this is kine, which k3s uses instead of etcd; it does not renew leases, so it cannot hold a lock; use a \
-             real etcd"
-        }
-    };
-    call_error(CallErrorKind::Unsupported(what), why)
 }
 
 #[derive(Deserialize)]

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::endpoint::Session;
 use super::error::from_client_error;
-use super::keys::RECORD_VERSION;
 use crate::election::etcd::{CallError, CallErrorKind, Layout, Vetoes};
 use crate::ids::Epoch;
 use crate::lock_key::LockKeyName;
@@ -18,6 +17,8 @@ const QUEUE_RANGES: [(&str, &str); 3] = [("1", "ag"), ("b", "cag"), ("cb", "fg")
 /// How many keys of each range are read. One is not enough, because other programs may have keys there. All
 /// together stay below the 128 comparisons that etcd allows in a transaction.
 const RANGE_KEYS_MAX: i64 = 32;
+/// The version of [`ResetMarkJson`]. A mark of another version is not parsed.
+const RESET_MARK_VERSION: u32 = 1;
 
 #[derive(Deserialize, Serialize)]
 struct ResetMarkJson {
@@ -40,7 +41,7 @@ impl VetoKeys {
     }
 
     pub(super) fn put_reset_mark(&self, epoch: Epoch) -> TxnOp {
-        let json = ResetMarkJson { version: RECORD_VERSION, reset_in_epoch: epoch.0 };
+        let json = ResetMarkJson { version: RESET_MARK_VERSION, reset_in_epoch: epoch.0 };
         TxnOp::put(self.lock.reset_mark(), serde_json::to_vec(&json).expect("numbers always serialize"), None)
     }
 
@@ -145,5 +146,5 @@ pub(super) async fn sees_other_candidates(session: &Session, lock: &LockKeyName)
 /// `None` for an announcement, for another version and for invalid values.
 pub(super) fn parse_reset_mark(value: &[u8]) -> Option<Epoch> {
     let json: ResetMarkJson = serde_json::from_slice(value).ok()?;
-    (json.version == RECORD_VERSION).then_some(Epoch(json.reset_in_epoch))
+    (json.version == RESET_MARK_VERSION).then_some(Epoch(json.reset_in_epoch))
 }

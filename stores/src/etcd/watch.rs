@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 use super::endpoint::{Endpoint, Session};
 use super::error::{call_error, from_client_error, kind_of, missing_in_answer};
 use super::keys::{ElectionKeys, header, parse_announcement};
-use super::lock::TaskReport;
+use super::task_report::{TaskReport, report};
 use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent, WatchTarget, WatchedChange};
 use crate::ids::{Revision, WatchId};
 
@@ -31,7 +31,7 @@ pub(super) async fn run(endpoint: &Endpoint, keys: &ElectionKeys, watch: WatchTa
         }
         Err(error) => error,
     };
-    super::lock::report(&watch.reports, EtcdEvent::WatchEnded { watch: watch.id, error }).await;
+    report(&watch.reports, EtcdEvent::WatchEnded { watch: watch.id, error }).await;
 }
 
 /// etcd 3.4 cancels a watch with a stale token as "permission denied".
@@ -77,7 +77,7 @@ impl WatchTask {
     async fn report(&self, keys: &ElectionKeys, response: &WatchResponse) -> Result<(), CallError> {
         let header = header(response.header())?;
         if response.created() {
-            super::lock::report(&self.reports, EtcdEvent::WatchCreated { watch: self.id, header }).await;
+            report(&self.reports, EtcdEvent::WatchCreated { watch: self.id, header }).await;
         }
         for event in response.events() {
             let kv = event.kv().ok_or_else(|| missing_in_answer("the key that changed"))?;
@@ -94,7 +94,7 @@ impl WatchTask {
                     WatchedChange::CandidatePut(keys.candidate_key(kv))
                 }
             };
-            super::lock::report(&self.reports, EtcdEvent::WatchChanged { watch: self.id, header, change }).await;
+            report(&self.reports, EtcdEvent::WatchChanged { watch: self.id, header, change }).await;
         }
         Ok(())
     }

@@ -6,21 +6,11 @@ use std::time::Duration;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
-use super::client::{Clients, make_clients};
+use super::client::{ApiServerAccess, Clients, make_clients};
 use super::fault::{ApiCode, ApiFault, ApiOperation};
-use super::kubeconfig::KubeconfigFile;
 use super::token::Token;
 use crate::clock;
 use crate::rotation::Rotation;
-
-/// How to reach the API server.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ApiServerAccess {
-    /// With the address and the token that Kubernetes gives to every container.
-    InCluster,
-    /// `--kubeconfig`
-    Kubeconfig(KubeconfigFile),
-}
 
 /// The time limit for a call, which normally takes milliseconds. A longer one counts as lost, because the connection
 /// may have been dropped silently. The label must be right within 5 s after the API server is back.

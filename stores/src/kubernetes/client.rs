@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::sync::watch;
 use tower::{BoxError, ServiceBuilder};
 
-use super::ApiServerAccess;
+use super::kubeconfig::KubeconfigFile;
 use super::server_clock::ServerClock;
 use super::token::Token;
 use crate::files::FileFault;
@@ -27,6 +27,15 @@ use crate::files::FileFault;
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The name of this program in the API server's audit log.
 const USER_AGENT: &str = concat!("bellwether/", env!("CARGO_PKG_VERSION"));
+
+/// How to reach the API server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ApiServerAccess {
+    /// With the address and the token that Kubernetes gives to every container.
+    InCluster,
+    /// `--kubeconfig`
+    Kubeconfig(KubeconfigFile),
+}
 
 /// Clients for the API server.
 #[derive(Clone)]

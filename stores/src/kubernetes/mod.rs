@@ -8,8 +8,8 @@ mod proxy;
 mod server_clock;
 mod token;
 
-pub use self::access::{ApiServerAccess, ClientCache, with_timeout};
-pub use self::client::Clients;
+pub use self::access::{ClientCache, with_timeout};
+pub use self::client::{ApiServerAccess, Clients};
 pub use self::fault::{ApiCode, ApiFault, ApiOperation};
 pub use self::kubeconfig::KubeconfigFile;
 pub use server_clock::ServerClock;

@@ -4,7 +4,6 @@ use serde::Deserialize;
 
 use super::database::Database;
 use super::failure::{NOT_PRIMARY, PostgresError};
-use super::schema::MARK;
 use super::session::Session;
 
 /// The oldest version with `gen_random_uuid()`.
@@ -13,6 +12,9 @@ const VERSION_MIN: u32 = 13;
 const SCHEMA_PUBLICATIONS_VERSION: u32 = 15;
 /// How many tables are compared. A database may have one for each of a thousand tenants.
 const TABLES_MAX: usize = 64;
+
+/// The comment of a schema that was created for the table. All versions must agree on it.
+pub(super) const MARK: &str = "For Bellwether";
 
 /// The relation `c` is a table of Bellwether. An application may have another table of this name.
 pub(super) const IS_OURS: &str = "c.relname = 'bellwether' AND c.relkind = 'r' AND c.relpersistence <> 't'

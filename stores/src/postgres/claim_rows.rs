@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::answer::{server, unreadable};
 use super::rows::Row;
-use super::statement::{server, unreadable};
 use crate::claim_access::WithFailovers;
 use crate::formats::claim::{Unreadable, read, read_claim, read_session, slot_of};
 use crate::ids::{Epoch, Revision, Server};
@@ -24,12 +24,6 @@ use crate::records::{Lookup, Stored, Version};
 use crate::strangers;
 use crate::timestamps::{millis, timestamp};
 
-/// In the column `election` of the claims and the server row, this follows the election's name.
-pub(super) const LOCKS: &str = "/locks";
-/// The same for the sessions.
-pub(super) const SESSIONS: &str = "/sessions";
-/// The same for the row of the highest epoch.
-pub(super) const EPOCH: &str = "/epoch";
 /// The column `job` of the server row. No claim has it, because no name is empty.
 pub(super) const SERVER_JOB: &str = "/";
 /// The first word of the notification about a new member.

@@ -6,8 +6,9 @@ use std::ops::Range;
 
 use serde_json::json;
 
-use super::claim_rows::{EPOCH, LOCKS, SERVER_JOB, SESSIONS, job_prefix, server_json, session_job, slot_job};
+use super::claim_rows::{SERVER_JOB, job_prefix, server_json, session_job, slot_job};
 use super::failure::TABLE;
+use super::parts::{EPOCH, LOCKS, SESSIONS};
 use super::statement::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement};
 use crate::claim_access::WithFailovers;
 use crate::formats::claim::{claim_json, session_json};

@@ -10,11 +10,12 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::claim_rows::{LOCKS, SERVER_JOB, answer, join_payload, read_payload, release_payload, slot_job};
+use super::claim_rows::{SERVER_JOB, answer, join_payload, read_payload, release_payload, slot_job};
 use super::claim_statements::LIMITS;
 use super::database::Database;
 use super::link::{IDLE_MAX, Link, LinkUse};
 use super::listener::{Listener, channel};
+use super::parts::LOCKS;
 use super::session::{NOTIFICATIONS_MAX, Session};
 use super::statement::{Expected, Statement, rest};
 use crate::claim_access::{ClaimAccess, WithFailovers};

@@ -3,7 +3,8 @@
 use std::error::Error as _;
 use std::io;
 
-use super::tls;
+use rustls::{AlertDescription, CertificateError};
+
 use crate::contract::StoreError;
 use crate::election::RecordError;
 use crate::locks::Failure;
@@ -146,7 +147,7 @@ fn missing_right(text: &str) -> String {
 
 impl From<io::Error> for PostgresError {
     fn from(error: io::Error) -> Self {
-        tls::explain(&error).unwrap_or_else(|| Self::passing(error.to_string()))
+        explain_tls(&error).unwrap_or_else(|| Self::passing(error.to_string()))
     }
 }
 
@@ -159,7 +160,7 @@ impl From<tokio_postgres::Error> for PostgresError {
         let Some(cause) = error.source() else { return Self::passing(error.to_string()) };
         let message = format!("{error}: {cause}");
         match cause.downcast_ref::<io::Error>() {
-            Some(cause) => tls::explain(cause).unwrap_or_else(|| Self::passing(message)),
+            Some(cause) => explain_tls(cause).unwrap_or_else(|| Self::passing(message)),
             None => Self::refused(message),
         }
     }
@@ -187,6 +188,43 @@ impl From<PostgresError> for Failure {
     fn from(error: PostgresError) -> Self {
         StoreError::from(error).into()
     }
+}
+
+/// The cause and the fix, if this is an error of TLS.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the library's enums, which grow")]
+fn explain_tls(error: &io::Error) -> Option<PostgresError> {
+    let error = error.get_ref()?.downcast_ref::<rustls::Error>()?;
+    let fix = match error {
+        rustls::Error::InvalidCertificate(why) => match why {
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                "set sslrootcert to the authority that signed the server's certificate"
+            }
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+                "the host must be in the certificate's subjectAltName, or be its common name if it has none; use such \
+                 a name, or sslmode=verify-ca"
+            }
+            _ => {
+                "the server needs a certificate that is valid now, is signed with SHA-256 or better, and is no \
+                 authority unless it is in sslrootcert itself"
+            }
+        },
+        rustls::Error::AlertReceived(_) => {
+            "check that the server trusts sslcert, and that its own key is RSA, P-256, P-384 or Ed25519"
+        }
+        _ => "check host, port and sslnegotiation",
+    };
+    let remedy = match error {
+        // The server is in trouble, the network has damaged a message, or a new certificate is ahead of this clock.
+        rustls::Error::AlertReceived(
+            AlertDescription::InternalError | AlertDescription::BadRecordMac | AlertDescription::UserCanceled,
+        )
+        | rustls::Error::DecryptError
+        | rustls::Error::InvalidCertificate(
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
+        ) => Remedy::TimeOrPerson,
+        _ => Remedy::PersonIfItLasts,
+    };
+    Some(PostgresError::new(remedy, format!("TLS failed: {error}; {fix}")))
 }
 
 #[cfg(test)]

@@ -10,11 +10,11 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
+use super::answer::Answer;
 use super::database::Database;
 use super::failure::{LOCK_TIMEOUT, NOT_PRIMARY, PostgresError, Remedy, TABLE, USER};
 use super::search::{Primary, Search, connect};
 use super::session::{Session, Values};
-use super::statement::Answer;
 use crate::clock;
 use crate::input::{HumanDuration, printable};
 use crate::time::Instant;

@@ -1,5 +1,6 @@
 //! `--lock postgres`: each election, each job and each held named lock is one row of a table in PostgreSQL.
 
+mod answer;
 mod catalog;
 mod certificate;
 mod claim_rows;
@@ -10,9 +11,12 @@ mod direct;
 mod election;
 mod encoding;
 mod failure;
+mod host;
 mod link;
 mod listener;
+mod misplaced_password;
 mod parameters;
+mod parts;
 mod password;
 mod record;
 mod records;

@@ -5,14 +5,11 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use super::host::Host;
+use super::misplaced_password::MISPLACED;
 use super::parameters::Parameters;
-use super::settings::{Host, PostgresFlags, Settings};
-use super::url::is_in_name;
 use crate::files::{self, FileFault};
-use crate::input::{Faults, Setting, redacted_path};
-
-pub(super) const MISPLACED: &str = "seems to contain a password behind a wrong separator, and is not shown; take the \
-                                    password out, and give --postgres-password-file or set PGPASSWORD";
+use crate::input::{Faults, Flag, Setting, redacted_path};
 
 /// The source of the password.
 pub(super) enum Password {
@@ -46,13 +43,13 @@ pub(super) enum NoPassword {
 impl Password {
     pub(super) fn parse(
         given: &Parameters,
-        flags: &PostgresFlags,
+        url: &Setting,
+        file: &Flag<PathBuf>,
         home: Option<&Path>,
         faults: &mut Faults,
     ) -> Option<Self> {
-        let file = &flags.postgres_password_file;
         if let Some(password) = given.get("password").filter(|password| password.is_in_url()) {
-            if flags.postgres_url.is_typed() {
+            if url.is_typed() {
                 let why = "is not accepted here, because everyone on the machine can read command lines; give \
                            --postgres-password-file, or put the URL into BELLWETHER_POSTGRES_URL";
                 return password.refuse(why, faults);
@@ -81,29 +78,6 @@ impl Password {
     }
 }
 
-/// Whether the value of this parameter contains a password that is marked as one. The log, the status and the server's
-/// errors show values.
-pub(super) fn is_inside(name: &str, value: &str) -> bool {
-    const LONG: [&str; 3] = ["password", "passwd", "pwd"];
-    const SHORT: [&str; 2] = ["pass", "pw"];
-    let text = value.to_ascii_lowercase().replace("%3d", "=");
-    let is_marked = text.match_indices(['=', ':']).any(|(at, sign)| {
-        let before = text[..at].trim_end_matches([' ', '"', '\'']);
-        let word = &before[before.trim_end_matches(is_in_name).len()..];
-        let is_word = LONG.contains(&word) || SHORT.contains(&word);
-        // Such a setting belongs to the application: `-c app.password=…`.
-        let is_setting = name == "options" && word.contains('.');
-        // A socket of Cloud SQL is in the folder `project:region:instance`.
-        if sign == ":" {
-            is_word && name != "host"
-        } else {
-            is_word || (!is_setting && LONG.iter().any(|it| word.ends_with(it)))
-        }
-    });
-    let is_url = ["dbname", "user"].contains(&name) && text.contains("://") && text.contains('@');
-    !name.ends_with("password") && (is_marked || is_url)
-}
-
 /// A name such as `app;secret` is valid. But if nothing else can prove who the user is, it probably has the password.
 fn refuse_unnamed(given: &Parameters, faults: &mut Faults) -> Option<()> {
     for (name, variable) in [("user", "PGUSER"), ("dbname", "PGDATABASE")] {
@@ -116,8 +90,8 @@ fn refuse_unnamed(given: &Parameters, faults: &mut Faults) -> Option<()> {
 }
 
 /// Finds the password for this host. It reads files, so it blocks.
-pub(super) fn find(settings: &Settings, host: &Host) -> Found {
-    let path = match &settings.password {
+pub(super) fn find(source: &Password, host: &Host, database: &str, user: &str) -> Found {
+    let path = match source {
         Password::None => return Err(NoPassword::NotSet),
         Password::Given(password) => return Ok(password.clone().into_bytes()),
         Password::File(path) => return read_password(path).map_err(|fault| NoPassword::Unusable(path.clone(), fault)),
@@ -129,7 +103,7 @@ pub(super) fn find(settings: &Settings, host: &Host) -> Found {
         },
     };
     let lines = read_lines(path).map_err(|fault| NoPassword::Unusable(path.clone(), fault))?;
-    let (port, Settings { database, user, .. }) = (host.port.to_string(), settings);
+    let port = host.port.to_string();
     // psql looks for `localhost` if the socket is in its default folder, which depends on how it was built.
     let found = look_up(&lines, [&host.name, &port, database, user])
         .or_else(|| host.socket().and_then(|_| look_up(&lines, ["localhost", &port, database, user])));

@@ -5,9 +5,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::answer::unreadable;
 use super::failure::PostgresError;
 use super::rows::Row;
-use super::statement::unreadable;
 use crate::election::{
     Holder, LeaseChange, NotedStandby, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, SharedRecord,
 };

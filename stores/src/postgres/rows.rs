@@ -6,9 +6,10 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::answer::{Answer, server};
 use super::failure::{PostgresError, TABLE};
 use super::link::Link;
-use super::statement::{Answer, Expected, IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement, rest, server, texts};
+use super::statement::{Expected, IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement, rest, texts};
 use crate::clock;
 use crate::contract::{RECORDS_LISTED_MAX, SurveyScope};
 use crate::election::NotedTerm;

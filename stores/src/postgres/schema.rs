@@ -3,15 +3,13 @@
 
 use std::time::Duration;
 
-use super::catalog::{Catalog, CatalogTable, OtherTable, SchemaState};
-use super::claim_rows::{EPOCH, LOCKS, SESSIONS};
+use super::catalog::{Catalog, CatalogTable, MARK, OtherTable, SchemaState};
 use super::database::Database;
 use super::failure::PostgresError;
+use super::parts::{EPOCH, LOCKS, SESSIONS};
 use super::session::Session;
 use crate::clock;
 
-/// The comment of a schema that was created for the table. All versions must agree on it.
-pub(super) const MARK: &str = "For Bellwether";
 /// The name that the manual and the messages suggest.
 const USUAL_NAME: &str = "bellwether";
 /// A process that has just chosen another table writes its first row within this time.

@@ -111,7 +111,9 @@ pub(super) fn connect(database: Arc<Database>, host: usize) -> BoxFuture<'static
         let (settings, of_thread) = (&database.settings, Arc::clone(&database));
         let read = move || {
             let settings = &of_thread.settings;
-            (password::find(settings, &settings.hosts[host]), settings.tls.config())
+            let password =
+                password::find(&settings.password, &settings.hosts[host], &settings.database, &settings.user);
+            (password, settings.tls.config())
         };
         let (password, tls) = tokio::task::spawn_blocking(read).await.map_err(std::io::Error::from)?;
         let (position, host) = (host, &settings.hosts[host]);

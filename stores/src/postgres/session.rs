@@ -21,8 +21,9 @@ use super::certificate::channel_binding;
 use super::direct::{self, Direct};
 use super::encoding::{Encoding, literal};
 use super::failure::{LOCK_TIMEOUT, NO_ENTRY_IN_HBA, PostgresError, Remedy, UNTRANSLATABLE, WAITS_FOR_REPLICA};
+use super::host::Host;
 use super::password::Found;
-use super::settings::{Host, Settings};
+use super::settings::Settings;
 use super::tls::{Outcome, SslMode};
 use super::wire::{Established, Wire};
 

@@ -4,27 +4,18 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 
-use super::failure::{NOT_PRIMARY, PostgresError, TABLE};
+use super::answer::{ANSWER, SERVER};
+use super::failure::{PostgresError, TABLE};
 use super::link::Link;
-use super::session::Session;
 use crate::clock;
 use crate::ids::Server;
 use crate::records::Version;
-use crate::time::{Instant, WallTime};
-use crate::timestamps::{timestamp, wall_time};
+use crate::time::Instant;
+use crate::timestamps::timestamp;
 
-/// The timeline is NULL on a server that accepts no writes. The name of the current WAL file shows a new timeline at
-/// once, but `pg_control_checkpoint()` only after the next checkpoint.
-const SERVER: &str = "WITH s AS MATERIALIZED (SELECT
-  CASE WHEN NOT pg_is_in_recovery() AND current_setting('default_transaction_read_only') = 'off'
-    THEN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint END AS timeline,
-  pg_postmaster_start_time() AS started, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS clock)";
-const ANSWER: &str = "SELECT json_build_object('timeline', s.timeline, 'started', s.started, 'row', found.row)::text
-  FROM s LEFT JOIN found ON true";
 pub(super) const IS_ROW: &str = "r.namespace = $1 AND r.election = $2 AND r.job = $3";
 pub(super) const IS_SERVER: &str = "s.timeline = $4::bigint AND s.started = $5::timestamptz";
 pub(super) const RETURNING: &str = "RETURNING to_json(r) AS row";
@@ -33,13 +24,6 @@ const IS_DROPPED: &str = "the table has dropped a write without an error; remove
 /// The bits from 42 on count the failovers, and the others are the server's clock in milliseconds.
 pub(super) const NEXT_VERSION: &str = "greatest(r.version + 1,
   (((r.version >> 42) + greatest(s.timeline - r.timeline, 0)) << 42) + s.clock)";
-
-/// What a primary has answered.
-pub(super) struct Answer<R> {
-    pub(super) server: Server,
-    /// `None`: it is missing, or the condition of a write did not hold.
-    pub(super) row: Option<R>,
-}
 
 pub(super) struct Statement {
     /// What follows the election's name in `$2`.
@@ -125,38 +109,6 @@ impl Statement {
         }
         Ok(())
     }
-}
-
-pub(super) fn server(timeline: u32, started: Timestamp) -> Server {
-    Server { timeline, started: wall_time(started).unwrap_or(WallTime::from_unix_nanos(0)) }
-}
-
-impl<R: DeserializeOwned> Answer<R> {
-    /// `None`: the server is no primary.
-    pub(super) fn parse(text: &str) -> Result<Option<Self>, PostgresError> {
-        #[derive(Deserialize)]
-        struct Json<R> {
-            timeline: Option<u32>,
-            started: Timestamp,
-            row: Option<R>,
-        }
-        let Json { timeline, started, row } = serde_json::from_str(text).map_err(|error| unreadable(&error))?;
-        Ok(timeline.map(|timeline| Self { server: server(timeline, started), row }))
-    }
-}
-
-/// The primary at the other end of a session.
-pub(super) async fn server_of(session: &mut Session, limit: Duration) -> Result<Server, PostgresError> {
-    let rows = session.run(&format!("{SERVER}, found AS (SELECT NULL::json AS row) {ANSWER}"), &[], limit).await?;
-    Answer::<IgnoredAny>::parse(&rows.concat())?
-        .map(|answer| answer.server)
-        .ok_or_else(|| PostgresError::passing(NOT_PRIMARY))
-}
-
-pub(super) fn unreadable(error: &serde_json::Error) -> PostgresError {
-    PostgresError::refused(format!(
-        "a row of the table bellwether cannot be read ({error}); if it was edited, delete it"
-    ))
 }
 
 /// What is left of the time for a call.

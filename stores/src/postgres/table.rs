@@ -7,7 +7,7 @@ use super::database::Database;
 use super::encoding::literal;
 use super::failure::{NO_PRIVILEGE, PostgresError, Remedy};
 use super::session::Session;
-use super::{schema, statement};
+use super::{answer, schema};
 use crate::ids::Server;
 use crate::input::printable;
 use crate::table_choice::{FoundTable, TableChoice};
@@ -58,7 +58,7 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
     if !database.is_only_read {
         session.insist_on_writing();
     }
-    let server = statement::server_of(session, database.settings.connect_timeout).await?;
+    let server = answer::server_of(session, database.settings.connect_timeout).await?;
     let mut choice = choose(session, database, &catalog).await?;
     let is_new = choice == TableChoice::Create;
     if is_new && database.is_only_read {

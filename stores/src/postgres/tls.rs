@@ -1,20 +1,19 @@
 //! The settings of TLS, and the files that they name.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use rustls::ClientConfig;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{AlertDescription, CertificateError, ClientConfig};
 use tracing::{info, warn};
 
 use super::certificate::Verifier;
 use super::failure::{PostgresError, Remedy};
+use super::host::Host;
 use super::parameters::Parameters;
-use super::settings::Host;
 use crate::files::FileFault;
 use crate::input::{Faults, Setting, printable, redacted_path};
 use crate::pem::{PairFault, certified_key, read_certificates, read_key, root_store};
@@ -198,41 +197,4 @@ fn read_pair<'a>(certificate: &'a NamedFile, key: &'a NamedFile) -> Result<Arc<C
         PairFault::Key(fault) => (key, fault),
         PairFault::Mismatch => (key, FileFault::whole("is not the key of sslcert; give the key it was issued for")),
     })
-}
-
-/// The cause and the fix, if this is an error of TLS.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the library's enums, which grow")]
-pub(super) fn explain(error: &io::Error) -> Option<PostgresError> {
-    let error = error.get_ref()?.downcast_ref::<rustls::Error>()?;
-    let fix = match error {
-        rustls::Error::InvalidCertificate(why) => match why {
-            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                "set sslrootcert to the authority that signed the server's certificate"
-            }
-            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-                "the host must be in the certificate's subjectAltName, or be its common name if it has none; use such \
-                 a name, or sslmode=verify-ca"
-            }
-            _ => {
-                "the server needs a certificate that is valid now, is signed with SHA-256 or better, and is no \
-                 authority unless it is in sslrootcert itself"
-            }
-        },
-        rustls::Error::AlertReceived(_) => {
-            "check that the server trusts sslcert, and that its own key is RSA, P-256, P-384 or Ed25519"
-        }
-        _ => "check host, port and sslnegotiation",
-    };
-    let remedy = match error {
-        // The server is in trouble, the network has damaged a message, or a new certificate is ahead of this clock.
-        rustls::Error::AlertReceived(
-            AlertDescription::InternalError | AlertDescription::BadRecordMac | AlertDescription::UserCanceled,
-        )
-        | rustls::Error::DecryptError
-        | rustls::Error::InvalidCertificate(
-            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
-        ) => Remedy::TimeOrPerson,
-        _ => Remedy::PersonIfItLasts,
-    };
-    Some(PostgresError::new(remedy, format!("TLS failed: {error}; {fix}")))
 }

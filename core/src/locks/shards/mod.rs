@@ -27,9 +27,10 @@ pub use self::balance::{Weights, assign};
 use self::group::Group;
 use super::calls::{Answer, Failure};
 use super::ids::{GroupName, Owner, SessionId, Slot, Ticket};
-use super::messages::{LockEffect, LockSettings, UnknownReason};
+use super::messages::{LockEffect, LockSettings};
 use super::names::Turn;
 use super::shard_messages::{GROUPS_MAX, GroupCounts, ShardReply, ShardRequest, ShardRequestKind};
+use super::unknown_reason::UnknownReason;
 use crate::time::Instant;
 
 /// A request can arrive after its owner has left. If that is forgotten, shards go to nobody for one `valid_for`.

@@ -11,7 +11,7 @@ use bellwether_core::model::{LeaseStore, StoredChange};
 use bellwether_core::random::Random;
 use bellwether_core::time::WallTime;
 
-use super::stage::TestStore;
+use super::test_store::TestStore;
 
 pub struct ApiServerModel(LeaseStore);
 

@@ -14,3 +14,4 @@ mod restored;
 mod resuming;
 pub mod stage;
 mod taking;
+pub mod test_store;

@@ -11,6 +11,7 @@ use bellwether_core::time::{ClockReading, Instant, WallTime};
 use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::api_server::{ApiServerModel, error};
+use super::test_store::TestStore;
 
 pub const ME: &str = "web-1";
 pub const RIVAL: &str = "web-0_00000000deadbeef";
@@ -27,14 +28,6 @@ pub const CREATION_DELAY_MAX: Duration = Duration::from_millis(600);
 pub const MILLI: Duration = Duration::from_millis(1);
 
 const ROUNDS_MAX: usize = 10_000;
-
-/// The model of a store, as the candidate sees it.
-pub trait TestStore {
-    fn carry_out(&mut self, call: &RecordCall, now: WallTime) -> Result<RecordAnswer, RecordErrorKind>;
-
-    /// What a watch reports next if it has reported this version, and the version after that.
-    fn report(&self, watch: WatchId, from: Revision) -> Option<(RecordEvent, Revision)>;
-}
 
 pub type LeaseCandidateTest = CandidateTest<ApiServerModel>;
 

@@ -15,7 +15,8 @@ use bellwether_core::ids::{Revision, Server, Term, WatchId};
 use bellwether_core::model::RowStore;
 use bellwether_core::time::WallTime;
 
-use crate::lease::stage::{CandidateTest, TestStore, settings_with_seed};
+use crate::lease::stage::{CandidateTest, settings_with_seed};
+use crate::lease::test_store::TestStore;
 
 /// Longer than a candidate waits before it claims a free lock, if no standby is listed.
 const MOMENT: Duration = Duration::from_millis(30);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use self::names::{Meaning, meaning_of};
-use super::{password, url};
+use super::{misplaced_password, url};
 use crate::input::{Faults, Setting};
 
 /// Looks up a variable of the environment.
@@ -80,8 +80,8 @@ impl Parameters {
     /// `None`: a fault was added, and no value may be used or shown.
     fn add(&mut self, meaning: Meaning<'_>, mut parameter: Parameter, faults: &mut Faults) -> Option<()> {
         let name = if let Meaning::Supported(name) | Meaning::Unsupported(name, _) = meaning { name } else { "" };
-        if password::is_inside(name, &parameter.value) {
-            return parameter.refuse(password::MISPLACED, faults);
+        if misplaced_password::is_inside(name, &parameter.value) {
+            return parameter.refuse(misplaced_password::MISPLACED, faults);
         }
         match meaning {
             Meaning::Supported(name) => self.set(name, parameter, faults),

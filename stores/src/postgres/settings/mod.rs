@@ -1,8 +1,7 @@
 //! How to reach the database. The parameters mean what they mean to psql.
 
-use std::fmt;
 use std::net::Ipv6Addr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use nix::unistd::{Uid, User};
 use tokio_postgres::config::ChannelBinding;
 
 use super::ConfiguredPostgres;
+use super::host::Host;
 use super::parameters::{Parameters, Variables};
 use super::password::Password;
 use super::tls::TlsSettings;
@@ -26,8 +26,6 @@ const WITH_PRIMARY: &[&str] =
     &["any", "read-write", "primary", "prefer-standby", "master", "preferPrimary", "preferSecondary", "preferSlave"];
 /// PostgreSQL cuts longer names.
 const NAME_BYTES_MAX: usize = 63;
-/// The name of a server's Unix socket, before its port.
-const SOCKET_NAME: &str = ".s.PGSQL.";
 /// psql waits for ever. A connection that takes longer than this is probably lost, and a new one is faster.
 const CONNECT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 
@@ -85,35 +83,6 @@ pub(super) struct Settings {
     pub(super) connect_timeout: Duration,
 }
 
-/// One server.
-pub(super) struct Host {
-    /// A host name, an IP address, or the folder of a Unix socket.
-    pub(super) name: String,
-    pub(super) port: u16,
-}
-
-impl Host {
-    /// Some drivers name the socket itself, not its folder.
-    fn new(name: &str, port: u16) -> Self {
-        let socket = name.rsplit_once('/').filter(|(folder, _)| !folder.is_empty());
-        let socket = socket.and_then(|(folder, file)| Some((folder, file.strip_prefix(SOCKET_NAME)?.parse().ok()?)));
-        let (name, port) = socket.unwrap_or((name, port));
-        Self { name: name.into(), port }
-    }
-
-    /// The path of its Unix socket, if it is one.
-    pub(super) fn socket(&self) -> Option<PathBuf> {
-        self.name.starts_with('/').then(|| Path::new(&self.name).join(format!("{SOCKET_NAME}{}", self.port)))
-    }
-}
-
-impl fmt::Display for Host {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, port } = self;
-        if name.contains([':', '/']) { write!(f, "[{name}]:{port}") } else { write!(f, "{name}:{port}") }
-    }
-}
-
 impl Settings {
     /// Also reads the files once, so that a bad one is refused at the start.
     pub(super) fn parse(flags: &PostgresFlags, variables: Variables<'_>, faults: &mut Faults) -> Option<Self> {
@@ -128,7 +97,8 @@ impl Settings {
             faults
                 .push(&[], format!("{url}: names no user, and this process has no user name; name one, or set PGUSER"));
         }
-        let password = Password::parse(&given, flags, home.as_deref(), faults);
+        let password =
+            Password::parse(&given, &flags.postgres_url, &flags.postgres_password_file, home.as_deref(), faults);
         let tls = TlsSettings::parse(&given, home.as_deref(), faults);
         given.choice("target_session_attrs", WITH_PRIMARY, 0, faults);
         let channel_binding = given.choice("channel_binding", &["disable", "prefer", "require"], 1, faults);

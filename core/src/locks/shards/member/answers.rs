@@ -5,10 +5,11 @@ use std::time::Duration;
 use super::Member;
 use super::membership::Admission;
 use crate::locks::ids::Ticket;
-use crate::locks::messages::{LockNotice, REPLY_TIMEOUT, UnknownReason};
+use crate::locks::messages::{LockNotice, REPLY_TIMEOUT};
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::{ListParameters, ListVersion, SHARED_OWNER, ShardList, ShardReply};
 use crate::locks::shards::reply;
+use crate::locks::unknown_reason::UnknownReason;
 use crate::protections::Protection;
 use crate::time::Instant;
 

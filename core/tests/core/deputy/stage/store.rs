@@ -10,7 +10,7 @@ use bellwether_core::random::Random;
 use bellwether_core::time::ClockReading;
 
 use crate::etcd::{EtcdModel, error};
-use crate::lease::stage::TestStore as _;
+use crate::lease::test_store::TestStore as _;
 
 /// As many standbys are at its front as a record lists.
 pub const ETCD: LockKind = LockKind::Etcd(EtcdKeys { front: 1 + STANDBYS_MAX, ..EtcdKeys::new(1) });

@@ -1,0 +1,19 @@
+//! How streams, watches and other tasks report to the adapter of the lock.
+
+use tokio::sync::mpsc;
+
+use super::credentials::Credentials;
+use super::error::EtcdError;
+use crate::election::etcd::EtcdEvent;
+
+/// What the tasks report to the adapter.
+#[expect(clippy::large_enum_variant, reason = "nearly all reports are events, so a box would save nothing")]
+pub(super) enum TaskReport {
+    Event(EtcdEvent),
+    FilesRead(Result<Credentials, EtcdError>),
+}
+
+/// Reports an event. This fails only if the adapter was dropped, and then the event does not matter.
+pub(super) async fn report(reports: &mpsc::Sender<TaskReport>, event: EtcdEvent) {
+    let _adapter_gone = reports.send(TaskReport::Event(event)).await;
+}
