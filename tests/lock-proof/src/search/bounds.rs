@@ -3,7 +3,8 @@
 use bellwether_core::model::StoreKind;
 use bellwether_core::protections::Protection;
 
-use super::state::Step::{self, ChangeServer, Freeze, Lag, Release, Take, Tick};
+use super::step::Step;
+use super::step::Step::{ChangeServer, Freeze, Lag, Release, Take, Tick};
 
 /// One search: where it starts, and how much may happen from there.
 #[derive(Clone, Copy, Debug)]

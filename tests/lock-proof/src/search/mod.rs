@@ -4,6 +4,7 @@ mod bounds;
 mod memo;
 mod shared;
 mod state;
+mod step;
 
 use std::fmt;
 
@@ -13,7 +14,8 @@ use stateright::{Checker, HasDiscoveries, Model, Path, Property};
 
 pub use self::bounds::{Bound, LARGE, SMALL};
 use self::bounds::{Order, Sight};
-use self::state::{State, Step};
+use self::state::State;
+use self::step::Step;
 
 const PROMISES: &str = "all promises are kept";
 

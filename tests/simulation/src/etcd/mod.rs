@@ -16,6 +16,7 @@ mod agenda;
 mod elections;
 mod faults;
 mod interface;
+mod leases;
 mod lessor;
 mod log;
 mod members;

@@ -5,7 +5,7 @@ use bellwether_core::election::etcd::{CallError, CallErrorKind, Header};
 use bellwether_core::ids::LeaseId;
 
 use super::agenda::ClusterStep;
-use super::lessor::RenewalResult;
+use super::leases::RenewalResult;
 use super::members::{RaftRole, Renewal};
 use super::{Behaviour, ClusterOutput, MILLISECOND, ModelledCluster, Ticket, error, nanos};
 

@@ -9,8 +9,8 @@ use bellwether_core::ids::{OpId, Revision, StreamId, WatchId};
 use super::EtcdWorld;
 use super::invariants::{queues_are_bounded, the_report_stops_the_work};
 use super::parallel_confirm::ParallelConfirm;
+use super::wire::{OpenStream, OpenWatch};
 use crate::Control;
-use crate::etcd::Ticket;
 use crate::random::SeededRandom;
 
 /// One time in this many, the adapter had read an answer before the candidate closed its stream or watch. It still
@@ -26,27 +26,6 @@ pub(super) struct EtcdAdapter {
     pub(super) watches: BTreeMap<WatchId, OpenWatch>,
     /// For the control `ConfirmBeside`: reads that were sent together with a keep-alive, by member.
     pub(super) parallel_confirms: BTreeMap<usize, ParallelConfirm>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct OpenStream {
-    pub(super) member: usize,
-    /// Messages of a stream arrive in order. This is when the last of them does, in each direction.
-    pub(super) last_to: u64,
-    pub(super) last_back: u64,
-    /// A message was lost, so no answer will ever come.
-    pub(super) silent: bool,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct OpenWatch {
-    pub(super) member: usize,
-    pub(super) ticket: Ticket,
-    pub(super) on_lock: bool,
-    pub(super) last_back: u64,
-    pub(super) silent: bool,
-    /// Its next change is lost, without an error.
-    pub(super) loses_next: bool,
 }
 
 impl EtcdAdapter {

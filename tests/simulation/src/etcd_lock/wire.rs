@@ -5,7 +5,6 @@ use bellwether_core::election::etcd::{
 };
 use bellwether_core::ids::{LeaseId, OpId, Revision, StreamId, WatchId};
 
-use super::adapter::{OpenStream, OpenWatch};
 use super::network::{Delivery, Direction};
 use super::{Etcd, EtcdWorld, EtcdWorldEvent};
 use crate::Control;
@@ -65,6 +64,27 @@ pub(super) struct HeldMessage {
     pub(super) member: usize,
     pub(super) direction: Direction,
     pub(super) what: EtcdWorldEvent,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OpenStream {
+    pub(super) member: usize,
+    /// Messages of a stream arrive in order. This is when the last of them does, in each direction.
+    pub(super) last_to: u64,
+    pub(super) last_back: u64,
+    /// A message was lost, so no answer will ever come.
+    pub(super) silent: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OpenWatch {
+    pub(super) member: usize,
+    pub(super) ticket: Ticket,
+    pub(super) on_lock: bool,
+    pub(super) last_back: u64,
+    pub(super) silent: bool,
+    /// Its next change is lost, without an error.
+    pub(super) loses_next: bool,
 }
 
 pub(crate) fn unavailable(message: &str) -> CallError {

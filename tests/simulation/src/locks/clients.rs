@@ -7,9 +7,9 @@ use bellwether_core::locks::{Grant, LockEvent, Owner, Reply, Request, RequestKin
 use bellwether_core::time::Instant;
 
 use super::contest::Wait;
+use super::event::Event;
 use super::phases::Phase;
-use super::world::{Event, World};
-use super::{Promise, Right, Verdict};
+use super::{Promise, Right, Verdict, World};
 use crate::Violation;
 use crate::clock::nanos;
 

@@ -1,63 +1,21 @@
 //! etcd: the modelled cluster, the requests that the adapter makes for each call, and the faults of members.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_core::election::etcd::{self, CallErrorKind};
-use bellwether_core::ids::{LeaseId, RaftTerm, Server};
+use bellwether_core::ids::{LeaseId, Server};
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, ReplaceSession};
 use bellwether_core::locks::{Answer, Call, Operation, Subject, WatchReport};
 
-use super::Verdict;
-use super::network::{Sent, unavailable};
+use super::call::{CallStep, Sent, unavailable};
+use super::event::Event;
+use super::fault_kinds::MemberFault;
 use super::phases::Phase;
-use super::plan::draw_cluster;
-use super::world::{Event, Store, World};
+use super::store::{Cluster, Store};
+use super::{Verdict, World};
 use crate::clock::nanos;
-use crate::etcd::{ClaimsWrite, ClientRequest, ClusterOptions, ClusterOutput, ModelledCluster, OperatorAction, Ticket};
+use crate::etcd::{ClaimsWrite, ClientRequest, ClusterOutput, OperatorAction, Ticket};
 use crate::random::SeededRandom;
-
-/// The ticket of a request is the number of its call or of its watch.
-pub(super) struct Cluster {
-    pub etcd: ModelledCluster,
-    pub options: ClusterOptions,
-    /// How many of a hundred calls during the faults go to any member, as they do through a balancer or as a second try.
-    roaming: u64,
-    /// The calls that a member has, and has not answered.
-    asked: BTreeMap<Ticket, Sent>,
-    /// The member that was the leader at its last fault.
-    former_leader: usize,
-    elections: u64,
-    stale_revokes: usize,
-}
-
-/// To open a session takes three requests: a read, the grant, and the write of its key. Each other call takes one.
-#[derive(Clone, Copy)]
-pub(super) enum CallStep {
-    First,
-    /// With the raft term of that read.
-    Grant(RaftTerm),
-    Key(RaftTerm),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MemberFault {
-    Killed,
-    Stopped,
-    /// Its disk stalls.
-    Stalls,
-    CutOff,
-    Lags,
-}
-
-impl Cluster {
-    pub fn draw(seed: u64) -> Self {
-        let mut random = SeededRandom::of(seed, "cluster");
-        let (options, roaming) = (draw_cluster(&mut random), random.pick(&[0, 0, 10, 50]));
-        let etcd = ModelledCluster::new(options.clone());
-        Self { etcd, options, roaming, asked: BTreeMap::new(), former_leader: 0, elections: 0, stale_revokes: 0 }
-    }
-}
 
 fn request_of(Sent { call, step, .. }: &Sent) -> ClientRequest {
     let read_key = |id| ClientRequest::Claims(Call { operation: Operation::Expiry(Confirm(id)), ..Call::clone(call) });

@@ -5,8 +5,7 @@ use std::time::Duration;
 use bellwether_core::locks::WatchReport;
 
 use super::phases::Phase;
-use super::world::World;
-use super::{Promise, Verdict};
+use super::{Promise, Verdict, World};
 
 /// How much longer the messages of the first machine take, each way.
 const DISTANCE: Duration = Duration::from_millis(50);

@@ -6,11 +6,12 @@ use std::time::Duration;
 use bellwether_core::ids::{Epoch, Identity};
 use bellwether_core::locks::{LockEffect, LockEvent, LockNotice, LockSettings, SessionId};
 
+use super::event::Event;
 use super::network::Watch;
 use super::phases::Phase;
 use super::rights::Right;
-use super::world::{Event, Store, World};
-use super::{Process, Promise, Verdict};
+use super::store::Store;
+use super::{Process, Promise, Verdict, World};
 use crate::clock::nanos;
 use crate::{Control, Lock};
 

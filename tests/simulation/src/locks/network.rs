@@ -6,25 +6,12 @@ use std::time::Duration;
 use bellwether_core::ids::Term;
 use bellwether_core::locks::ExpiryOperation::{Move, ReplaceSession};
 use bellwether_core::locks::FailoverOperation::Rewrite;
-use bellwether_core::locks::{Answer, Call, Failure, LockEvent, Operation, WatchReport};
+use bellwether_core::locks::{Answer, Call, LockEvent, Operation, WatchReport};
 
-use super::cluster::CallStep;
-use super::plan::kind_of;
-use super::world::{Event, Store, World};
-use super::{Outcome, Verdict};
-
-#[derive(Clone)]
-pub(super) struct Sent {
-    pub machine: usize,
-    pub life: u64,
-    pub number: u64,
-    pub call: Rc<Call>,
-    /// The member of etcd that gets it.
-    pub member: usize,
-    pub step: CallStep,
-    /// `None`: the answer is lost.
-    pub way_back: Option<Duration>,
-}
+use super::call::{CallStep, Sent, kind_of, unavailable};
+use super::event::Event;
+use super::store::Store;
+use super::{Outcome, Verdict, World};
 
 pub(super) struct Watch {
     pub number: u64,
@@ -35,10 +22,6 @@ pub(super) struct Watch {
     pub is_silent: bool,
     /// When its last report arrives. Reports stay in order.
     busy_until: Duration,
-}
-
-pub(super) fn unavailable(why: &str) -> Outcome {
-    Err(Failure::Unavailable(why.into()))
 }
 
 impl World<'_> {

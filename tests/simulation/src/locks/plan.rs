@@ -3,14 +3,11 @@
 use std::time::Duration;
 
 use bellwether_core::election::etcd::Layout;
-use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
-use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
-use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
-use bellwether_core::locks::{LockName, Operation};
+use bellwether_core::locks::LockName;
 use bellwether_core::model::StoreKind;
 use bellwether_core::timings::{Timings, TimingsRequest};
 
-use super::faults::{Fault, PlannedLockFault};
+use super::fault_kinds::{Fault, PlannedLockFault};
 use crate::clock::{MachineClock, nanos};
 use crate::etcd::{Behaviour, ClusterOptions, LeaseExtension};
 use crate::random::SeededRandom;
@@ -33,7 +30,7 @@ pub(super) struct Plan {
     pub fault_gap: Duration,
     /// How many of a hundred calls and reports of watches go wrong.
     pub loss: u64,
-    /// This kind of call goes wrong much more often. It is an index of [`kind_of`].
+    /// This kind of call goes wrong much more often. It is an index of `call::kind_of`.
     pub unlucky: Option<usize>,
     pub latency: Duration,
     /// How long owners hold a lock at most.
@@ -60,21 +57,6 @@ impl MachinePlan {
         let mut clock = MachineClock::new(self.drift);
         clock.wall_jumps(nanos(self.ahead).cast_signed());
         clock
-    }
-}
-
-/// Groups the calls, for [`Plan::unlucky`].
-pub(super) const fn kind_of(operation: &Operation) -> usize {
-    match operation {
-        Operation::Claim(..) => 0,
-        Operation::Release(..) | Operation::EndSession(..) => 1,
-        Operation::Read { .. } | Operation::Peer(ReadSession(_)) | Operation::Expiry(Confirm(_)) => 2,
-        Operation::ListOwn(_) | Operation::ListClaims(_) | Operation::ListSpace(_) | Operation::Peer(ListSessions) => 3,
-        Operation::OpenSession(..)
-        | Operation::Expiry(ReplaceSession { .. } | KeepAlive(_))
-        | Operation::Peer(RenewSession(..)) => 4,
-        Operation::RaiseEpoch(_) | Operation::Failover(ReadServer | WriteServer(..)) | Operation::Expiry(Move(..)) => 5,
-        Operation::Failover(Rewrite(..)) => 6,
     }
 }
 

@@ -1,20 +1,18 @@
 //! The stores that answer like one server: a folder, Kubernetes and PostgreSQL.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use bellwether_core::ids::Revision;
 use bellwether_core::locks::FailoverOperation::{Rewrite, WriteServer};
-use bellwether_core::locks::{Answer, Call, Claim, Failure, Operation, Slot, WatchReport};
-use bellwether_core::model::{ClaimStore, StoreKind};
-use bellwether_core::records::Stored;
+use bellwether_core::locks::{Answer, Call, Failure, Operation, Slot, WatchReport};
+use bellwether_core::model::ClaimStore;
 use bellwether_core::time::Instant;
 
-use super::network::Sent;
+use super::call::{Sent, kind_of};
+use super::event::Event;
 use super::phases::Phase;
-use super::plan::kind_of;
-use super::world::{Event, Store, World};
-use super::{Outcome, Promise, Verdict};
+use super::store::{SingleServer, Store};
+use super::{Outcome, Promise, Verdict, World};
 use crate::Lock;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
@@ -23,26 +21,6 @@ use crate::random::SeededRandom;
 const HISTORY_MAX: usize = 40;
 /// How old the answer to `ListOwn` can be.
 const LIST_AGE_MAX: Duration = Duration::from_millis(100);
-
-pub(super) struct SingleServer {
-    pub records: ClaimStore,
-    /// Earlier states that a replica server or a cache may have, each with the time of its end.
-    history: VecDeque<(Duration, ClaimStore)>,
-    /// The state before the last raise of the longest lease. A replica server can lag that far.
-    before_raise: Option<ClaimStore>,
-    pub down_until: Duration,
-    /// Rewrites that arrive only after a release of their slot.
-    pub held_back: Vec<Sent>,
-    /// The last claim that was released.
-    released: Option<(Slot, Stored<Claim>)>,
-}
-
-impl SingleServer {
-    pub fn new(kind: StoreKind) -> Self {
-        let (records, history) = (ClaimStore::new(kind), VecDeque::new());
-        Self { records, history, before_raise: None, down_until: Duration::ZERO, held_back: Vec::new(), released: None }
-    }
-}
 
 impl World<'_> {
     pub fn ask_server(&mut self, sent: Sent) -> Verdict {

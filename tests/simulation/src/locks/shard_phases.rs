@@ -8,11 +8,10 @@ use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{Call, LockNotice, Operation, Space};
 
 use super::machines::Troubles;
-use super::phases::{After, Phase};
+use super::phases::{After, Phase, ShardPhase};
 use super::plan::FAULTS_LAST;
 use super::workers::Worker;
-use super::world::World;
-use super::{Promise, Verdict};
+use super::{Promise, Verdict, World};
 use crate::Violation;
 
 /// A new member can be delayed for 30 seconds, and the answers of others last for up to ten.
@@ -21,28 +20,6 @@ const BALANCE_TIME: Duration = Duration::from_mins(1);
 const FLAPS_SETTLE: Duration = Duration::from_secs(25);
 /// The other shards of a worker that leaves have moved by then.
 const HANG_MAX: Duration = Duration::from_secs(4);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ShardPhase {
-    Heals,
-    /// The counts are even. A member that has just joined may still get a shard of the remainder.
-    Settles,
-    Calm,
-    /// etcd has a new leader. The count of all moves between members stays this.
-    Elects(usize),
-    /// One worker leaves. The count of all moves may rise to this.
-    Leaves(usize),
-    /// It comes back.
-    Joins(usize),
-    /// It restarts every second. From a time on, the count of moves stays the same.
-    Flaps(Option<usize>),
-    /// Or its sidecar keeps crashing. From a time on, the others have all shards, and the count stays the same.
-    Crashes(Option<usize>),
-    /// Or its application is unhealthy.
-    Unhealthy,
-    /// Or it leaves again, and the work of one shard hangs.
-    Hangs,
-}
 
 impl World<'_> {
     pub fn leaver(&self) -> usize {

@@ -10,11 +10,10 @@ use bellwether_core::locks::{
 };
 use bellwether_core::time::Instant;
 
-use super::phases::Phase;
+use super::event::Event;
+use super::phases::{Phase, ShardPhase};
 use super::plan::Plan;
-use super::shard_phases::ShardPhase;
-use super::world::{Event, World};
-use super::{Promise, Right, Verdict};
+use super::{Promise, Right, Verdict, World};
 use crate::Violation;
 use crate::random::SeededRandom;
 

@@ -1,115 +1,26 @@
-//! The state of a run, and its loop.
+//! The start of a run, and its loop.
 
 use std::collections::BTreeMap;
 use std::fmt::Arguments;
 use std::time::Duration;
 
-use bellwether_core::ids::Term;
-use bellwether_core::locks::{SessionId, Slot, WatchReport};
-use bellwether_core::model::ClaimStore;
 use bellwether_core::time::ClockReading;
 
 use super::clients::Client;
-use super::cluster::Cluster;
-use super::faults::PlannedLockFault;
+use super::event::Event;
 use super::machines::{Machine, Troubles};
-use super::network::Sent;
 use super::phases::Phase;
 use super::plan::{MachinePlan, Plan};
-use super::server::SingleServer;
+use super::store::{Cluster, SingleServer, Store};
 use super::workers::Workers;
-use super::{Outcome, Promise, Rights, Verdict};
+use super::{Promise, Rights, Verdict, World};
 use crate::agenda::Agenda;
-use crate::clock::{MachineClock, nanos};
+use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::{RunOutcome, RunTally, Scenario, panics, trace};
 
 /// Twenty times as many as the busiest run needs.
 const STEPS_MAX: u64 = 20_000_000;
-
-pub(super) enum Event {
-    /// A call reaches the store.
-    Arrives(Sent),
-    /// A call ends for its process, unless it has ended before.
-    Ends(Sent, Outcome),
-    /// The watch with this number reports to this machine.
-    Reports(usize, u64, WatchReport),
-    Thaws(usize),
-    Starts(usize),
-    /// The client acts, unless it has made another plan since the one with this number.
-    Acts(usize, u64),
-    /// The same for a worker.
-    Works(usize, u64),
-    /// The fault with this number happens.
-    Fault(usize, PlannedLockFault),
-    /// All faults of this member of etcd end.
-    Repairs(usize),
-    /// etcd gets another leader while claims move.
-    Elects,
-    /// The run looks whether its phase is over.
-    Review,
-}
-
-pub(super) enum Store {
-    Server(Box<SingleServer>),
-    Cluster(Box<Cluster>),
-}
-
-impl Store {
-    /// The true claims and sessions.
-    pub const fn records(&self) -> &ClaimStore {
-        match self {
-            Self::Server(server) => &server.records,
-            Self::Cluster(cluster) => cluster.etcd.claims(),
-        }
-    }
-
-    pub fn server(&mut self) -> &mut SingleServer {
-        let Self::Server(server) = self else { unreachable!("a plan for etcd has no such event") };
-        server
-    }
-
-    pub fn cluster(&mut self) -> &mut Cluster {
-        let Self::Cluster(cluster) = self else { unreachable!("only a plan for etcd has such an event") };
-        cluster
-    }
-}
-
-pub(super) struct World<'a> {
-    pub scenario: &'a Scenario,
-    pub plan: Plan,
-    /// For the machines and their applications.
-    pub random: SeededRandom,
-    pub network_random: SeededRandom,
-    /// The true time.
-    pub now: Duration,
-    pub phase: Phase,
-    pub phase_began: Duration,
-    pub has_faults: bool,
-    /// Calls and reports can go wrong until then.
-    pub bad_calls_until: Duration,
-    pub store: Store,
-    pub machines: Vec<Machine>,
-    /// One for each machine. Its processes and its applications share it.
-    pub clocks: Vec<MachineClock>,
-    /// For each clock: it gets no further fault until then.
-    pub clock_trouble_until: Vec<Duration>,
-    pub troubles: Vec<Troubles>,
-    pub clients: Vec<Client>,
-    pub workers: Workers,
-    pub rights: Rights,
-    /// When an operator has deleted the record of a term.
-    pub deleted: BTreeMap<(Slot, Term), Duration>,
-    /// The same for sessions. Their processes can claim until they notice it.
-    pub deleted_sessions: BTreeMap<SessionId, Duration>,
-    /// When a fault has last brought claims back.
-    pub claims_returned_at: Duration,
-    pub tally: RunTally,
-    /// The events are large, and the agenda moves its entries often.
-    agenda: Agenda<Box<Event>>,
-    last_number: u64,
-    trace: Vec<String>,
-}
 
 pub(crate) fn play(scenario: &Scenario) -> RunOutcome {
     let (mut world, mut verdict) = (World::new(scenario), Ok(()));

@@ -5,7 +5,6 @@
 //! those of failovers.
 
 mod judge;
-mod lost_writes;
 mod plan;
 mod timetable;
 mod world;

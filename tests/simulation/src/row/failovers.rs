@@ -7,7 +7,7 @@ use bellwether_core::election::SharedRecord;
 use bellwether_core::ids::Server;
 use bellwether_core::time::WallTime;
 
-use super::faults::WatchFault;
+use super::wire::WatchFault;
 use super::{RowWorld, RowWorldEvent};
 use crate::clock::nanos;
 use crate::record::{LAST, MachineTarget, SidecarFault};

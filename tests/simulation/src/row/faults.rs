@@ -6,18 +6,11 @@ use bellwether_core::election::SharedRecord;
 
 use super::RowWorld;
 use super::failovers::{Failover, Loss, Replica};
+use super::wire::WatchFault;
 use crate::Excuse;
 use crate::clock::nanos;
 use crate::record::{HolderEdit, MachineTarget, SidecarFault};
 use crate::world::{MachineFault, Outage, StoreFault};
-
-/// What happens to each watch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WatchFault {
-    Fails,
-    /// It begins to work, and then reports nothing.
-    IsSilent,
-}
 
 /// One fault. Times are nanoseconds.
 #[derive(Clone, Copy, Debug)]

@@ -29,8 +29,9 @@ use crate::world::{Node, Store, StoreFault, World};
 use crate::{Control, FaultProfile, Lock, RunTally, Scenario};
 use elsewhere::Elsewhere;
 use failovers::{Failover, Replication};
-use faults::{RowFault, WatchFault};
+use faults::RowFault;
 use signs_of_life::SignsOfLife;
+use wire::WatchFault;
 
 type RowWorld = World<Rows>;
 

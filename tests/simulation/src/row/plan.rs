@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::failovers::{Failover, Loss, Replica};
-use super::faults::{RowFault, WatchFault};
+use super::faults::RowFault;
+use super::wire::WatchFault;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::record::MachineTarget::{self, Holder, Others};

@@ -6,11 +6,18 @@ use bellwether_core::election::{
 use bellwether_core::ids::Server;
 use bellwether_core::time::WallTime;
 
-use super::faults::WatchFault;
 use super::{Listener, RowWorld, RowWorldEvent};
 use crate::Control;
 use crate::record::{SentRequest, as_claimed, open_term};
 use crate::world::WorldEvent;
+
+/// What happens to each watch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WatchFault {
+    Fails,
+    /// It begins to work, and then reports nothing.
+    IsSilent,
+}
 
 impl RowWorld {
     /// A request has reached the store.

@@ -1,4 +1,4 @@
-//! The edges of the candidate's state machine, and which of them the runs have taken.
+//! The edges of the candidate's state machine.
 //!
 //! The list is written by hand from `core/src/election/leadership/`. It has every call of `transition` there, with every
 //! state in which it can be called and every reason that it can be given. `Reason::SeveralClusters` is not in it: it
@@ -10,8 +10,7 @@
 use bellwether_core::election::{PublicState, Reason};
 use bellwether_core::named::Named as _;
 
-use super::Summary;
-use crate::{FaultProfile, Lock, Scenario, Simulated};
+use crate::{FaultProfile, Lock};
 
 use FaultProfile::{
     Copies, Deputies, Fading, Handovers, LongLines, OldRevokes, Operators, Restarts, Storm, Successors,
@@ -120,37 +119,12 @@ const fn edge(
 
 impl Edge {
     /// In a queue candidates save no state, so none resumes the term of an earlier process. Nor do they choose successors.
-    fn is_in(&self, lock: Lock) -> bool {
+    pub(super) fn is_in(&self, lock: Lock) -> bool {
         lock != Lock::Queue
             || !matches!(
                 self.key.2,
                 Reason::Inherited | Reason::Superseded | Reason::Outranked | Reason::KubeletSilent | Reason::NoWorker
             )
-    }
-}
-
-/// How the edges that were taken differ from the list.
-#[derive(Debug)]
-pub struct Coverage {
-    /// Edges that are required in a profile that was played, but were not taken in it.
-    pub unseen: Vec<(FaultProfile, &'static Edge)>,
-    /// Edges that were taken but are not in the list, each with the first seed.
-    pub unlisted: Vec<(FaultProfile, EdgeKey, u64)>,
-}
-
-impl Coverage {
-    /// The coverage of these runs. `None` unless they are elections in etcd: the list is theirs.
-    pub fn of(summary: &Summary, &Scenario { what, lock, .. }: &Scenario) -> Option<Self> {
-        let (mut unseen, mut unlisted) = (Vec::new(), Vec::new());
-        for (profile, runs) in &summary.profiles {
-            let required = || EDGES.iter().filter(|edge| edge.profiles.contains(profile) && edge.is_in(lock));
-            unseen.extend(
-                required().filter(|edge| !runs.tally.transitions.contains_key(&edge.key)).map(|edge| (*profile, edge)),
-            );
-            let unknown = runs.first.iter().filter(|(key, _)| EDGES.iter().all(|edge| edge.key != **key));
-            unlisted.extend(unknown.map(|(key, seed)| (*profile, *key, *seed)));
-        }
-        (what == Simulated::Election && lock.is_in_etcd()).then_some(Self { unseen, unlisted })
     }
 }
 

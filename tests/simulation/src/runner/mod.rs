@@ -7,6 +7,7 @@
 mod batch;
 mod command;
 mod controls;
+mod coverage;
 mod edges;
 mod numbers;
 mod report;
@@ -16,12 +17,13 @@ mod summary;
 pub use batch::Batch;
 pub use command::command;
 pub use controls::{ControlTrial, TRIALS};
-pub use edges::{Coverage, EDGES, Edge, EdgeKey, SEEDS_FOR_ALL};
+pub use edges::{EDGES, Edge, EdgeKey, SEEDS_FOR_ALL};
 pub use numbers::parse_left_out;
 pub use shrink::{Shrunk, shrink};
 pub use summary::{FailedRun, Summary};
 
 use crate::{RunOutcome, Scenario};
+pub use coverage::Coverage;
 
 /// Plays one scenario: [`crate::run`], or a test's own function. The same scenario must give the same outcome.
 pub type Play<'a> = &'a (dyn Fn(&Scenario) -> RunOutcome + Sync);

@@ -1,9 +1,8 @@
 //! The folder in which a process saves its lock and term for the next process, as `src/sidecar/state_dir/` does.
 
 use bellwether_core::election::{Memory, Recovery};
-use bellwether_core::ids::Epoch;
-use bellwether_core::time::Instant;
 
+use super::node::SavedState;
 use super::{Store, World};
 
 /// One write in this many does not happen, because the disk is full or slow. Saved state is always removed when it must
@@ -11,21 +10,6 @@ use super::{Store, World};
 const NOT_WRITTEN_ONE_IN: u64 = 10;
 /// One folder in this many is gone when the next process looks for it.
 const FOLDER_LOST_ONE_IN: u64 = 12;
-
-/// What a candidate's folder contains.
-#[derive(Clone, Debug)]
-pub(crate) struct SavedState {
-    memory: Memory,
-    /// When the process that saved it began.
-    pub(crate) began: Instant,
-    epoch: Epoch,
-}
-
-impl SavedState {
-    pub(crate) const fn is_resumable(&self) -> bool {
-        self.memory.is_resumable()
-    }
-}
 
 impl<S: Store> World<S> {
     pub(super) fn remembers(&mut self, node: usize, mut memory: Memory) {

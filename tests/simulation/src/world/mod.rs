@@ -19,7 +19,7 @@ use bellwether_core::election::Event;
 use bellwether_core::ids::OpId;
 use bellwether_core::workers::Worker;
 
-pub(crate) use deputies::{Outage, StoreFault, with_lease_for_deputies};
+pub(crate) use deputies::with_lease_for_deputies;
 pub(crate) use faults::MachineFault;
 #[cfg(test)]
 pub(crate) use guardian::{Guardian, GuardianInstant};
@@ -28,7 +28,7 @@ pub(crate) use judge::{Answering, Judge, LeaderKind, LockFacts};
 pub(crate) use node::{CandidateFeatures, Node, PausePoint};
 #[cfg(test)]
 pub(crate) use node::{NodeProcess, Pause};
-pub(crate) use store::Store;
+pub(crate) use store::{Outage, Store, StoreFault};
 
 use crate::agenda::Agenda;
 use crate::random::SeededRandom;

@@ -4,14 +4,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Candidate, Event, LockCheck, NotLeading, PublicState, Recovery, Settings, View,
+    AppHealth, AppHealthCheck, Candidate, Event, LockCheck, Memory, NotLeading, PublicState, Recovery, Settings, View,
 };
 use bellwether_core::ids::{Epoch, Identity, Nonce, Revision, Term};
 use bellwether_core::named::Named as _;
 use bellwether_core::time::Instant;
 use bellwether_core::timings::Timings;
 
-use super::folder::SavedState;
 use super::guardian::Guardian;
 use crate::clock::{MachineClock, nanos};
 
@@ -76,6 +75,21 @@ impl CandidateFeatures {
     /// Whether the health of its application is checked.
     pub(crate) fn is_checked(self) -> bool {
         self.application != AppHealthCheck::NotChecked
+    }
+}
+
+/// What a candidate's folder contains.
+#[derive(Clone, Debug)]
+pub(crate) struct SavedState {
+    pub(super) memory: Memory,
+    /// When the process that saved it began.
+    pub(crate) began: Instant,
+    pub(super) epoch: Epoch,
+}
+
+impl SavedState {
+    pub(crate) const fn is_resumable(&self) -> bool {
+        self.memory.is_resumable()
     }
 }
 

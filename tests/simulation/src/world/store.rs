@@ -1,9 +1,11 @@
 //! What a store adds to a world of machines.
 
+use std::time::Duration;
+
 use bellwether_core::election::{Effect, Event, NamedDeputy, Notice, Settings, SharedRecord};
 use bellwether_core::timings::Timings;
 
-use super::{StoreFault, World};
+use super::World;
 use crate::{RunTally, Scenario};
 
 /// A store with everything that depends on it: its servers, the network to them, the adapter in each process, its
@@ -92,4 +94,41 @@ pub(crate) trait Store: Sized {
 
     /// The connections of the process are closed. What it has sent is still under way.
     fn process_ends(world: &mut World<Self>, node: usize);
+}
+
+/// A fault of the store, or of the way to it. Each store has its own form of it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum StoreFault {
+    /// The candidate gets no answers. Without `loses_requests` the store still carries out what it sends.
+    Cut {
+        loses_requests: bool,
+        lasts: Duration,
+    },
+    Slow {
+        most: Duration,
+        lasts: Duration,
+    },
+    /// No candidate is served.
+    Outage {
+        kind: Outage,
+        lasts: Duration,
+    },
+    /// Another server leads. In PostgreSQL it lacks so many writes.
+    FailsOver {
+        lost: usize,
+        isolates_holder: Option<Duration>,
+    },
+    /// Only in PostgreSQL: a failover loses the next claim and so many writes before it, and its holder is cut off.
+    LosesNextClaim {
+        and: usize,
+        isolates_holder: Duration,
+    },
+}
+
+/// Why a store serves nobody.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Outage {
+    Stopped,
+    Frozen,
+    CutOff,
 }

@@ -7,7 +7,6 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
-use super::node::{ETCD_IMAGE, SANDBOX_IMAGE};
 use crate::etcd::etcd_binary;
 use crate::kubernetes::node_binary;
 use crate::tools;
@@ -16,6 +15,12 @@ use crate::tools;
 const ARCHIVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/image-archive.py");
 /// Says how the image of Bellwether is run.
 const DOCKERFILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Dockerfile");
+
+/// The image of the container that holds a pod's network.
+pub(super) const SANDBOX_IMAGE: &str = "pause:1";
+
+/// The image of the chart's trial etcd.
+pub(super) const ETCD_IMAGE: &str = "quay.io/coreos/etcd:v3.5.32";
 
 /// An image in an archive.
 #[derive(Clone, Debug)]

@@ -1,4 +1,4 @@
-//! The sidecars of one election and their scenario: what faults and checks work with.
+//! Starts and observes the sidecars of a [`Rig`]. Faults and checks are written with these methods.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::lane::{Lane, ObservedState, audit_of};
 use super::ledger::SharedLedger;
 use super::locks::Clients;
 use super::shards::Members;
-use super::{Load, Plan, Scenario};
+use super::{Load, Plan, Rig, Scenario};
 use crate::group::SidecarGroup;
 use crate::{
     Audit, Moment, PollerOptions, Proxy, Random, Sidecar, SidecarOptions, WallClock, heartbeat, wait_for_some,
@@ -31,41 +31,6 @@ const RESIGNATIONS_MAX: usize = 20;
 const NAP: Duration = Duration::from_millis(50);
 /// If a sleep is this much too long, the cause is the machine: other programs use the processors.
 const OVERSLEPT: Duration = Duration::from_millis(20);
-
-pub(super) type Repair<S> = Box<dyn FnOnce(&mut Rig<S>) -> Result<()>>;
-
-/// One election. Sidecars are named by their place in `candidates`.
-pub struct Rig<S> {
-    /// Dropped first: a process with a stalled disk cannot end.
-    pub(super) repairs: Vec<Repair<S>>,
-    pub candidates: SidecarGroup,
-    /// The proxy before the heartbeat port of each candidate, if the plan has a deputy.
-    pub(super) heartbeats: Vec<Proxy>,
-    /// The wall clock of each candidate, if a fault needs them.
-    pub(super) clocks: Vec<WallClock>,
-    /// Dropped after the sidecars, so that no client waits for an answer.
-    pub(super) locks: Option<Clients>,
-    /// Likewise. Empty unless the load has shards.
-    pub(super) members: Members,
-    pub(super) ledger: SharedLedger,
-    pub scenario: S,
-    pub plan: Plan,
-    /// The number of this election among those of the run, from 0.
-    pub number: usize,
-    /// For targets and parameters.
-    pub random: Random,
-    /// The fault that strikes now.
-    pub strike: Strike,
-    /// The faults that have struck before it in this trial.
-    pub(super) struck: Vec<Strike>,
-    pub(super) lanes: Vec<Lane>,
-    pub(super) counts: BTreeMap<String, u64>,
-    pub(super) longest: BTreeMap<String, Duration>,
-    judge: Judge,
-    /// For how many milliseconds the machine has let this process wait since the last review.
-    held_up: Arc<AtomicU64>,
-    pub(super) folder: TempDir,
-}
 
 impl<S: Scenario> Rig<S> {
     /// Starts the sidecars, and waits until everything works.

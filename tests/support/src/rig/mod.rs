@@ -14,12 +14,18 @@
     reason = "each step fails if a process does not do what it is told, and says which"
 )]
 
-use std::sync::LazyLock;
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use anyhow::Result;
+use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::audit::ObservedTerm;
+use crate::group::SidecarGroup;
+use crate::{Proxy, Random, WallClock};
 
 pub mod common;
 mod deputy;
@@ -28,20 +34,64 @@ mod group;
 mod judge;
 mod lane;
 mod ledger;
+mod load;
 mod locks;
 mod plan;
 mod report;
+mod results;
 mod run;
 pub mod shards;
 pub mod stores;
 mod timeline;
 
 pub use fault::Fault;
-pub use group::Rig;
+use fault::Strike;
+use judge::Judge;
 pub use judge::{LockEnd, TWO_LEADERS};
+use lane::Lane;
+use ledger::SharedLedger;
 pub use ledger::TWO_HOLDERS;
-pub use plan::{Load, Plan};
-pub use run::{Results, run};
+pub use load::Load;
+use locks::Clients;
+pub use plan::Plan;
+pub use results::Results;
+pub use run::run;
+use shards::Members;
+
+type Repair<S> = Box<dyn FnOnce(&mut Rig<S>) -> Result<()>>;
+
+/// One election. Sidecars are named by their place in `candidates`.
+pub struct Rig<S> {
+    /// Dropped first: a process with a stalled disk cannot end.
+    repairs: Vec<Repair<S>>,
+    pub candidates: SidecarGroup,
+    /// The proxy before the heartbeat port of each candidate, if the plan has a deputy.
+    heartbeats: Vec<Proxy>,
+    /// The wall clock of each candidate, if a fault needs them.
+    clocks: Vec<WallClock>,
+    /// Dropped after the sidecars, so that no client waits for an answer.
+    locks: Option<Clients>,
+    /// Likewise. Empty unless the load has shards.
+    members: Members,
+    ledger: SharedLedger,
+    pub scenario: S,
+    pub plan: Plan,
+    /// The number of this election among those of the run, from 0.
+    pub number: usize,
+    /// For targets and parameters.
+    pub random: Random,
+    /// The fault that strikes now.
+    pub strike: Strike,
+    /// The faults that have struck before it in this trial.
+    struck: Vec<Strike>,
+    lanes: Vec<Lane>,
+    counts: BTreeMap<String, u64>,
+    longest: BTreeMap<String, Duration>,
+    judge: Judge,
+    /// For how many milliseconds the machine has let this process wait since the last review.
+    held_up: Arc<AtomicU64>,
+    folder: TempDir,
+}
 
 /// What differs between the users of the rig.
 pub trait Scenario: Sized + 'static {

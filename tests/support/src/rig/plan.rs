@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 
+use super::load::{Amounts, Load};
 use super::{Fault, Scenario, block_on, shards};
 use crate::Random;
 use crate::amount::number;
@@ -20,37 +21,6 @@ const FAST_POLL_INTERVAL: Duration = Duration::from_micros(3500);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// For how long a round of `make soak` starts new trials with all faults of etcd.
 const SOAK_TIME: Duration = Duration::from_secs(600);
-
-/// What applications use all the time, next to the election.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Load {
-    NamedLocks,
-    /// Their owners have faults of their own.
-    Shards,
-    /// A little of both, so that several elections can run in parallel.
-    LocksAndShards,
-}
-
-/// How much a load has of each.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Amounts {
-    pub names: usize,
-    pub clients_per_sidecar: usize,
-    pub shards: usize,
-    pub owners_per_sidecar: usize,
-}
-
-impl Load {
-    fn amounts(self) -> Amounts {
-        match self {
-            // With three sidecars, about a third of the names is held at any time. So many takes meet a holder.
-            Self::NamedLocks => Amounts { names: 50, clients_per_sidecar: 8, ..Amounts::default() },
-            // With three sidecars and with five, a new member takes shards from every other. They also move within a sidecar.
-            Self::Shards => Amounts { shards: 120, owners_per_sidecar: 2, ..Amounts::default() },
-            Self::LocksAndShards => Amounts { names: 4, clients_per_sidecar: 2, shards: 12, owners_per_sidecar: 1 },
-        }
-    }
-}
 
 #[derive(Clone, Debug)]
 pub struct Plan {

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::fault::Strike;
-use super::judge::{Findings, OverlapTime};
+use super::judge::OverlapTime;
 use super::lane::Lane;
-use super::run::Trial;
+use super::results::{Trial, summary};
 use super::{Fault, Plan, Results, timeline};
 use crate::{Moment, figure};
 
@@ -50,21 +49,6 @@ pub fn publish<S>(plan: &Plan, faults: &[Fault<S>], results: &Results) -> Result
 /// The name of the file with the logs of this violation.
 pub fn log_of(number: usize) -> String {
     format!("violation-{number}.log")
-}
-
-/// The names of these faults, with their targets.
-pub fn of(faults: &[Strike]) -> String {
-    let one = |it: &Strike| if it.whom.is_empty() { it.name.clone() } else { format!("{}: {}", it.name, it.whom) };
-    faults.iter().map(one).collect::<Vec<_>>().join(" + ")
-}
-
-/// A trial in one line: its faults, and their effect.
-pub fn summary(trial: &Trial) -> String {
-    let Findings { failovers, leaderless, .. } = trial.seen;
-    let bound = trial.bound.map(|bound| format!(" (bound {bound:.1?})")).unwrap_or_default();
-    let balance = trial.unbalanced.map(|it| format!("; balanced after {:.2} s", it.as_secs_f64())).unwrap_or_default();
-    let (faults, leaderless) = (of(&trial.faults), leaderless.as_secs_f64());
-    format!("{faults}; {failovers} failovers, {leaderless:.2} s without a leader{bound}{balance}")
 }
 
 fn totals(results: &Results) -> String {

@@ -8,8 +8,8 @@ use std::{fs, mem, thread};
 use anyhow::{Context as _, Result, ensure};
 
 use super::fault::{Area, Needs, Strike, bound};
-use super::judge::{Findings, OverlapTime};
-use super::lane::Lane;
+use super::judge::OverlapTime;
+use super::results::{Results, Trial, describe, summary};
 use super::{Fault, Plan, Rig, Scenario, report};
 use crate::{Deck, Moment, Random, figure, wait_until};
 
@@ -19,39 +19,6 @@ const STAGGER: Duration = Duration::from_millis(1500);
 const VIOLATIONS_MAX: usize = 20;
 /// If this many trials in a row find no target, the scenario is wrong.
 const MISSES_MAX: usize = 30;
-
-/// A trial that is over.
-pub(super) struct Trial {
-    pub faults: Vec<Strike>,
-    /// Before the first fault.
-    pub begin: Moment,
-    /// After the last repair.
-    pub healed: Moment,
-    /// How long the time without a leader may be, if the run has bounds.
-    pub bound: Option<Duration>,
-    /// For how long after the last repair the shards were not balanced, if the run has shards.
-    pub unbalanced: Option<Duration>,
-    pub seen: Findings,
-}
-
-/// What all elections of a run have seen.
-pub struct Results {
-    pub(super) begin: Moment,
-    pub(super) trials: Vec<Trial>,
-    /// How long two sidecars led at once outside all trials.
-    pub(super) between: OverlapTime,
-    pub(super) lanes: Vec<Lane>,
-    pub(super) counts: BTreeMap<String, u64>,
-    pub(super) longest: BTreeMap<String, Duration>,
-    pub(super) violations: Vec<String>,
-}
-
-impl Results {
-    /// The sum of what the scenarios gave to [`Rig::count`].
-    pub fn count(&self, what: &str) -> usize {
-        self.counts.get(what).map_or(0, |count| usize::try_from(*count).unwrap_or(usize::MAX))
-    }
-}
 
 /// Plays the plan, reports, and fails if there was a violation. `start` makes the scenario for each act of each election.
 /// It gets their number.
@@ -174,15 +141,15 @@ impl Run<'_> {
         while (hits * self.plan.elections < self.plan.trials || !over.passed()) && !self.must_stop() {
             let faults = first.next().map_or_else(|| dealer.deal(self.plan.mixes, is_secured), |fault| vec![fault]);
             let names = faults.iter().map(|fault| fault.name.as_str()).collect::<Vec<_>>().join(" + ");
-            let trial = self.trial(rig, &faults).with_context(|| format!("{names} ({})", report::of(&rig.struck)))?;
+            let trial = self.trial(rig, &faults).with_context(|| format!("{names} ({})", describe(&rig.struck)))?;
             let has_missed = trial.faults.iter().all(|strike| strike.has_missed);
             (hits, misses) = if has_missed { (hits, misses + 1) } else { (hits + 1, 0) };
             ensure!(misses < MISSES_MAX, "{misses} trials in a row have found no target");
             for violation in trial.seen.violations.iter().take(VIOLATIONS_MAX) {
-                self.found(&format!("{}: {violation}", report::of(&trial.faults)), &rig.candidates.logs());
+                self.found(&format!("{}: {violation}", describe(&trial.faults)), &rig.candidates.logs());
             }
             let mut results = self.results();
-            figure(&format!("after {:.0?}", trial.begin.since(results.begin)), report::summary(&trial));
+            figure(&format!("after {:.0?}", trial.begin.since(results.begin)), summary(&trial));
             results.trials.push(trial);
         }
         Ok(())

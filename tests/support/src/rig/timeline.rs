@@ -4,8 +4,9 @@
 
 use std::collections::BTreeSet;
 
+use super::Results;
 use super::lane::ObservedState;
-use super::{Results, report};
+use super::results::summary;
 use crate::Moment;
 
 /// The height of one second, in the units of the picture. The shortest trial then has room for a line of text.
@@ -37,7 +38,7 @@ pub fn svg(results: &Results) -> String {
         let class = if violations.is_empty() { "trial" } else { "violation" };
         shapes.push(bar(class, 0, WIDTH, (y(trial.begin), y(trial.healed)), &violations.join("\n")));
         let at = trial.begin.since(results.begin);
-        shapes.push(text(SUMMARIES, y(trial.begin) + 10.0, &format!("{at:.0?}: {}", report::summary(trial))));
+        shapes.push(text(SUMMARIES, y(trial.begin) + 10.0, &format!("{at:.0?}: {}", summary(trial))));
     }
     let names: BTreeSet<_> = results.lanes.iter().map(|lane| &lane.name).collect();
     for (name, x) in names.into_iter().zip((0..).map(|column| 10 + column * COLUMN)) {

@@ -21,10 +21,10 @@ use simulation::locks::{Outcome, Process, Promise, Right, Rights, Verdict};
 use simulation::{MachineClock, Violation, nanos};
 
 use self::races::only_reads;
-pub(super) use self::steps::Step;
 use super::bounds::{Bound, Left, Order, Sight};
 use super::memo::Memo;
 use super::shared::{Shared, Unhashed};
+use super::step::Step;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OpenCall {

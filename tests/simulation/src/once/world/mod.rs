@@ -19,7 +19,7 @@ use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 use self::primary::Primary;
 use super::judge::JobJudge;
-use super::lost_writes::Shown;
+use super::judge::lost_writes::Shown;
 use super::plan::{JobPlan, PlannedStart};
 use crate::agenda::Agenda;
 use crate::random::SeededRandom;

@@ -9,7 +9,7 @@ use bellwether_core::protections::Protection;
 use bellwether_core::records::{Lookup, Unchanged, Version};
 use bellwether_core::time::WallTime;
 
-use crate::once::lost_writes::{Shown, Written};
+use crate::once::judge::lost_writes::{Shown, Written};
 
 /// More than all failovers of a plan can lose together. A year has too many writes to keep all.
 const LOG_LENGTH_MAX: usize = 64;

@@ -14,7 +14,7 @@ use super::{
     SentWrite, StoreAnswer,
 };
 use crate::clock::nanos;
-use crate::once::lost_writes::Written;
+use crate::once::judge::lost_writes::Written;
 use crate::once::timetable::true_wall;
 
 impl JobWorld {

@@ -5,9 +5,10 @@ use std::time::Duration;
 use bellwether_core::election::{NotLeading, PING_INTERVAL, PublicState, RecordNote, RecordWrite, SharedRecord};
 use bellwether_core::timings::{PromiseTimings, Timings, TimingsRequest};
 
-use super::episodes::{OUTAGES, Step, StoreFault};
+use super::episodes::{OUTAGES, Step};
 use super::{Requests, rules};
 use crate::clock::nanos;
+use crate::world::store::StoreFault;
 use crate::world::{InvariantResult, MachineFault, Node, SHORTEST_LEASE, Store, World};
 use crate::{Check, Excuse, FaultProfile, Lock};
 

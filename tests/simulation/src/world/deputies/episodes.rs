@@ -6,6 +6,7 @@ use std::time::Duration;
 use Role::{Deputy, Leader};
 
 use crate::random::SeededRandom;
+use crate::world::store::{Outage, StoreFault};
 use crate::world::{MachineFault, PausePoint};
 
 /// Whom a step hits. The leader and the deputy are those at the start of the episode.
@@ -14,43 +15,6 @@ pub(crate) enum Role {
     Leader,
     Deputy,
     Candidate(usize),
-}
-
-/// A fault of the store, or of the way to it. Each store has its own form of it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum StoreFault {
-    /// The candidate gets no answers. Without `loses_requests` the store still carries out what it sends.
-    Cut {
-        loses_requests: bool,
-        lasts: Duration,
-    },
-    Slow {
-        most: Duration,
-        lasts: Duration,
-    },
-    /// No candidate is served.
-    Outage {
-        kind: Outage,
-        lasts: Duration,
-    },
-    /// Another server leads. In PostgreSQL it lacks so many writes.
-    FailsOver {
-        lost: usize,
-        isolates_holder: Option<Duration>,
-    },
-    /// Only in PostgreSQL: a failover loses the next claim and so many writes before it, and its holder is cut off.
-    LosesNextClaim {
-        and: usize,
-        isolates_holder: Duration,
-    },
-}
-
-/// Why a store serves nobody.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Outage {
-    Stopped,
-    Frozen,
-    CutOff,
 }
 
 pub(super) const OUTAGES: [Outage; 3] = [Outage::Stopped, Outage::Frozen, Outage::CutOff];

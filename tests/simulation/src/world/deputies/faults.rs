@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use bellwether_core::ids::CallerId;
-
-use super::episodes::{Cue, EpisodeDraw, Role, Step, Steps, StoreFault};
-use super::wire::{Firewall, Link};
+use super::episodes::{Cue, EpisodeDraw, Role, Step, Steps};
+use super::event::{DeputyEvent, Firewall};
+use super::wire::Link;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
+use crate::world::store::StoreFault;
 use crate::world::{MachineFault, Store, World, WorldEvent};
 use crate::{FaultProfile, Lock, Scenario};
 
@@ -17,30 +17,6 @@ const EPISODE_INTERVALS: (Duration, Duration) = (Duration::from_secs(2), Duratio
 const CUE_TIMEOUT: Duration = Duration::from_secs(8);
 /// In one run in this many a firewall blocks the heartbeat ports for good.
 const FIREWALL_ONE_IN: u64 = 10;
-
-/// An event of the profile `deputies`.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum DeputyEvent {
-    /// The first message on its way to one end of a connection is due.
-    Arrives {
-        id: CallerId,
-        to: usize,
-    },
-    /// The fault with this number is the episode at this place.
-    Episode {
-        number: usize,
-        place: usize,
-    },
-    Step {
-        node: usize,
-        step: Step,
-    },
-    /// The fault with this number blocks all heartbeat ports.
-    Blocks {
-        number: usize,
-        firewall: Firewall,
-    },
-}
 
 /// The leader and the deputy of an episode.
 #[derive(Clone, Copy, Debug)]

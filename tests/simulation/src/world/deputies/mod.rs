@@ -5,6 +5,7 @@
 
 mod calm;
 mod episodes;
+mod event;
 mod faults;
 mod rules;
 mod wire;
@@ -20,15 +21,13 @@ use bellwether_core::ids::MachineId;
 use bellwether_core::time::WallTime;
 use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
-pub(crate) use episodes::{Outage, StoreFault};
-pub(crate) use faults::DeputyEvent;
-
 use super::driver::request_of;
 use super::{SHORTEST_LEASE, Store, World};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::{FaultProfile, Lock, Scenario};
 use episodes::{Cue, Episode};
+pub(crate) use event::DeputyEvent;
 use faults::AwaitedCue;
 use wire::Wires;
 

@@ -8,6 +8,7 @@ use bellwether_core::election::{Event, HeartbeatEffect, HeartbeatEvent, Heartbea
 use bellwether_core::ids::{CallerId, DialId};
 
 use super::DeputyEvent;
+use super::event::Firewall;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::world::{Store, World, WorldEvent};
@@ -23,13 +24,6 @@ const LEADER: usize = 1;
 
 pub(super) fn address_of(node: usize) -> Arc<str> {
     format!("{node}:4043").into()
-}
-
-/// What a firewall does to new connections.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Firewall {
-    Refuses,
-    Drops,
 }
 
 /// The way from one candidate to another.

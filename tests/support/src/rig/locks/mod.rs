@@ -8,12 +8,12 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use super::ledger::SharedLedger;
-use super::plan::Amounts;
 use super::{Rig, Scenario};
 use crate::{HttpClient, Moment, PATIENCE, Random, Sidecar, SidecarOptions};
 
 mod client;
 
+use super::load::Amounts;
 use client::Client;
 
 /// A name as a part of a path, and how many owners may hold it at once.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::faults::{add_any, choose};
+use super::targets::{add_any, choose};
 use super::work::{STOPPED_IN_TIME, STOPPED_LATE};
 use super::{Conduct, Owner};
 use crate::rig::fault::{Area, Leaderless};

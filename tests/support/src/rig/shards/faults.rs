@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+use super::targets::{add_any, choose};
 use super::{Conduct, Owner, bad_days};
 use crate::rig::common::of_sidecar;
 use crate::rig::fault::{Area, Leaderless, OUTAGE, OVER, SHORT_OR_LONG};
@@ -27,27 +28,6 @@ pub fn faults<S: Scenario>() -> Vec<Fault<S>> {
     ];
     all.extend(bad_days::faults());
     all
-}
-
-/// The number of such an owner whose sidecar no fault has hit, and the place of that sidecar.
-pub(super) fn choose<S: Scenario>(rig: &mut Rig<S>, is_wanted: fn(&Owner) -> bool) -> Option<(usize, usize)> {
-    let mut free = rig.members.alive(|place| rig.is_free(place));
-    free.retain(|number| is_wanted(&rig.members.0[*number].1));
-    if free.is_empty() {
-        return None;
-    }
-    let number = rig.random.one_of(&free);
-    let (place, owner) = &rig.members.0[number];
-    let (place, id) = (*place, owner.id().to_owned());
-    rig.note(id);
-    Some((number, place))
-}
-
-/// Makes every owner give up shards.
-pub(super) fn add_any<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
-    let place = rig.random.below(rig.candidates.len());
-    rig.note(format!("a new owner on {}", rig.candidates[place].name));
-    rig.add_owner(place)
 }
 
 fn freeze<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {

@@ -8,6 +8,7 @@ mod faults;
 mod health;
 mod members;
 mod owner;
+mod targets;
 mod work;
 
 pub use bad_days::BAD_DAYS;

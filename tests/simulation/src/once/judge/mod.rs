@@ -1,11 +1,13 @@
 //! The invariants.
 
+pub(super) mod lost_writes;
+
 use std::time::Duration;
 
 use bellwether_core::once::{JobRecord, RefusalReason, Report, RunState, Trouble};
 use bellwether_core::time::WallTime;
 
-use super::lost_writes::LostWrites;
+use self::lost_writes::LostWrites;
 use super::plan::JobPlan;
 use super::timetable::true_wall;
 use crate::clock::nanos;

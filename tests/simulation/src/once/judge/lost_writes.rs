@@ -11,28 +11,28 @@ use bellwether_core::once::{JobRecord, JobStep, JobWrite, Report, RunId, RunStat
 use bellwether_core::records::{Lookup, Stored};
 use bellwether_core::time::Instant;
 
-use super::judge::JobJudge;
+use super::JobJudge;
 
 /// A write that the store has carried out.
 #[derive(Clone, Debug)]
-pub(super) struct Written {
+pub struct Written {
     /// Counts the writes on all servers, from 1.
-    pub(super) number: u64,
-    pub(super) stored: Stored<JobRecord>,
+    pub number: u64,
+    pub stored: Stored<JobRecord>,
     /// The run that wrote it, and its scheduled time.
-    pub(super) run: usize,
-    pub(super) time: usize,
-    pub(super) begins_run: bool,
+    pub run: usize,
+    pub time: usize,
+    pub begins_run: bool,
     /// It lets the writer's command run.
-    pub(super) gives_time: bool,
-    pub(super) report: Option<Report>,
+    pub gives_time: bool,
+    pub report: Option<Report>,
 }
 
 /// An answer of the store, with the number of the write that it shows. 0: there is no record.
 #[derive(Clone, Debug)]
-pub(super) struct Shown {
-    pub(super) number: u64,
-    pub(super) found: Lookup<JobRecord>,
+pub struct Shown {
+    pub number: u64,
+    pub found: Lookup<JobRecord>,
 }
 
 /// What one process can know.
@@ -51,7 +51,7 @@ struct Witness {
 }
 
 /// The lost writes, and who has seen them.
-pub(super) struct LostWrites {
+pub struct LostWrites {
     ttl: Duration,
     witnesses: BTreeMap<usize, Witness>,
     /// They are neither restored nor forgotten yet.
@@ -61,17 +61,17 @@ pub(super) struct LostWrites {
 }
 
 impl LostWrites {
-    pub(super) const fn new(ttl: Duration) -> Self {
+    pub const fn new(ttl: Duration) -> Self {
         Self { ttl, witnesses: BTreeMap::new(), open: Vec::new(), restored: BTreeMap::new() }
     }
 
     /// A request of the process has got no answer.
-    pub(super) fn silence(&mut self, process: usize, now: Instant) {
+    pub fn silence(&mut self, process: usize, now: Instant) {
         self.witnesses.entry(process).or_default().disturbed_at = Some(now);
     }
 
     /// The process gets the answer to a read, or to a write that has succeeded.
-    pub(super) fn shown(&mut self, process: usize, Shown { number, found }: &Shown, now: Instant) {
+    pub fn shown(&mut self, process: usize, Shown { number, found }: &Shown, now: Instant) {
         let it = self.witnesses.entry(process).or_default();
         let timeline = found.server.timeline;
         let is_new_server = it.timeline.replace(timeline).is_some_and(|before| before < timeline);
@@ -89,14 +89,14 @@ impl LostWrites {
     }
 
     /// The lost write that the process has seen, if its last answer lacked one.
-    pub(super) fn missed_by(&self, process: usize) -> Option<&(u64, JobRecord)> {
+    pub fn missed_by(&self, process: usize) -> Option<&(u64, JobRecord)> {
         self.witnesses.get(&process).filter(|it| it.misses_it)?.seen.as_ref()
     }
 }
 
 impl JobJudge {
     /// Another server is the primary, and lacks these writes.
-    pub(super) fn failed_over(&mut self, lost: Vec<Written>) {
+    pub fn failed_over(&mut self, lost: Vec<Written>) {
         for write in lost {
             self.lost_writes.open.extend(self.lost_writes.restored.remove(&write.number).unwrap_or_default());
             self.lost_writes.open.push(write);
@@ -104,7 +104,7 @@ impl JobJudge {
     }
 
     /// The store has carried out a write. `goes_on_from`: the number of the lost write that its process had to keep to.
-    pub(super) fn written(&mut self, write: &Written, goes_on_from: Option<u64>, creates: bool) {
+    pub fn written(&mut self, write: &Written, goes_on_from: Option<u64>, creates: bool) {
         let is_restored = |lost: &Written| goes_on_from.is_some_and(|seen| lost.number <= seen);
         let (restored, forgotten): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.lost_writes.open).into_iter().partition(is_restored);
@@ -138,12 +138,7 @@ impl JobJudge {
     }
 
     /// The next step of a start that has read the record. Without this write, the wait of the others would be useless.
-    pub(super) fn a_lost_run_is_written_again_by_its_next_renewal(
-        &mut self,
-        process: usize,
-        run: RunId,
-        step: &JobStep,
-    ) {
+    pub fn a_lost_run_is_written_again_by_its_next_renewal(&mut self, process: usize, run: RunId, step: &JobStep) {
         let is_its_own =
             |(_, lost): &(u64, JobRecord)| lost.run == run && matches!(lost.state, RunState::Running { .. });
         if self.lost_writes.missed_by(process).is_some_and(is_its_own)
@@ -154,12 +149,7 @@ impl JobJudge {
     }
 
     /// A write must be one that could follow the lost write, unless the record is missing. `again`: of `--again`.
-    pub(super) fn a_process_keeps_to_a_lost_write_that_it_has_seen(
-        &mut self,
-        process: usize,
-        write: &JobWrite,
-        again: bool,
-    ) {
+    pub fn a_process_keeps_to_a_lost_write_that_it_has_seen(&mut self, process: usize, write: &JobWrite, again: bool) {
         let Some((_, lost)) = self.lost_writes.missed_by(process).filter(|_| write.unchanged.version.is_some()) else {
             return;
         };
@@ -179,7 +169,7 @@ impl JobJudge {
     }
 
     /// In that time a command whose run was lost writes it again, or is stopped.
-    pub(super) fn no_run_begins_for_one_ttl_after_a_noticed_failover(
+    pub fn no_run_begins_for_one_ttl_after_a_noticed_failover(
         &mut self,
         process: usize,
         write: &JobWrite,
