@@ -18,7 +18,7 @@ const NOTE_ENDS_EARLY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Doubts {
-    /// Each with its end.
+    /// When each doubt about a member ends.
     members: BTreeMap<(MemberId, Doubt), Instant>,
     /// The sessions that had free shards in their share at the last read, and whether that had lasted too long.
     lags: BTreeMap<SessionId, (Lag, bool)>,
@@ -36,9 +36,9 @@ enum Doubt {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Lag {
-    /// Since when one of these shards is free, and the session has claimed none.
+    /// Since when a shard of the session's share is free, and the session has claimed none.
     pub(super) since: Instant,
-    /// That of its newest shard.
+    /// The highest fencing token among the session's shards. A higher one shows that the session has claimed since.
     pub(super) token: Revision,
 }
 
@@ -62,9 +62,11 @@ impl Doubts {
         self.members.contains_key(&(member, Doubt::Replaced))
     }
 
-    /// Ends the doubts whose time is over. Returns when the next one ends.
-    pub(super) fn expire(&mut self, now: Instant) -> Option<Instant> {
+    pub(super) fn expire(&mut self, now: Instant) {
         self.members.retain(|_, until| now < *until);
+    }
+
+    pub(super) fn next_end(&self) -> Option<Instant> {
         self.members.values().min().copied()
     }
 

@@ -18,6 +18,8 @@ mod member;
 mod pace;
 mod places;
 mod restarts;
+mod schedule;
+mod sessions;
 mod table;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -57,7 +59,7 @@ impl Groups {
 
     /// Whether members or shards have changed a moment ago, so that more changes are likely.
     pub(super) fn have_changed(&self) -> bool {
-        self.by_name.values().any(|group| group.reads.awaits_review())
+        self.by_name.values().any(Group::is_changing)
     }
 
     pub(super) fn counts(&self, now: Instant, settings: &LockSettings) -> Vec<GroupCounts> {
@@ -129,26 +131,24 @@ impl Groups {
     }
 
     pub(super) fn on_joined(&mut self, turn: &Turn<'_>, group: &GroupName) {
-        self.change(group, |group| group.reads.on_report(turn));
+        self.change(group, |group| group.on_member_reported(turn.now.boot));
     }
 
     pub(super) fn on_health(&mut self, turn: &mut Turn<'_>) {
         self.change_all(|group| group.on_health(turn));
     }
 
-    /// The watch may have missed anything.
     pub(super) fn on_watch_began(&mut self, now: Instant) {
-        self.change_all(|group| group.reads.table_by(now));
+        self.change_all(|group| group.on_watch_began(now));
     }
 
-    /// It may be on another server than the last one.
     pub(super) fn on_session_opened(&mut self, now: Instant) {
-        self.change_all(|group| group.reads.forget(now));
+        self.change_all(|group| group.on_session_opened(now));
     }
 
     /// The claims of this process move to a new session.
     pub(super) fn on_session_replaced(&mut self, now: Instant) {
-        self.change_all(|group| group.reads.begin_again(now));
+        self.change_all(|group| group.on_session_replaced(now));
     }
 
     pub(super) fn on_peer_ended(&mut self, turn: &mut Turn<'_>, id: SessionId) {

@@ -12,7 +12,7 @@ const READS_AT_ONCE: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Pace {
-    pub(super) gap: Duration,
+    gap: Duration,
     /// Each read moves this on by one gap, but never so far that the next one waits for more than a gap.
     gaps_end: Instant,
 }
@@ -20,7 +20,11 @@ pub(super) struct Pace {
 impl Pace {
     pub(super) const NEW: Self = Self { gap: Duration::ZERO, gaps_end: Instant::from_nanos(0) };
 
-    /// `interval` is that of the regular reads.
+    pub(super) const fn gap(self) -> Duration {
+        self.gap
+    }
+
+    /// The gap is never longer than the `interval` of the regular reads.
     pub(super) fn on_members(&mut self, members: usize, interval: Duration) {
         self.gap = GAP_PER_MEMBER.saturating_mul(members.try_into().unwrap_or(u32::MAX)).min(interval);
     }

@@ -16,31 +16,26 @@ pub(super) struct Live {
     pub(super) id: MemberId,
     pub(super) identity: Identity,
     pub(super) of: u16,
-    /// That of its mark.
+    /// The process that wrote the record. Older programs do not name themselves.
     pub(super) process: Option<u64>,
     /// `None` for a note.
     pub(super) state: Option<MemberState>,
 }
 
-/// The members that get a share.
+/// The members that get a share. A member's *place* is its index in `members` and `weights`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Places {
-    /// By place.
     pub(super) members: Vec<MemberId>,
-    /// By place.
     pub(super) weights: Vec<Weights>,
     of_members: BTreeMap<MemberId, usize>,
-    /// The member that has joined last.
-    pub(super) newest: Option<MemberId>,
 }
 
 impl Places {
     /// The oldest member comes first in `sharing`. Equal weights keep that order.
     pub(super) fn new(mut sharing: Vec<(MemberId, Weights)>) -> Self {
-        let newest = sharing.last().map(|(id, _)| *id);
         sharing.sort_by_key(|(_, weights)| *weights);
         let (members, weights): (Vec<_>, _) = sharing.into_iter().unzip();
-        Self { of_members: members.iter().copied().zip(0..).collect(), members, weights, newest }
+        Self { of_members: members.iter().copied().zip(0..).collect(), members, weights }
     }
 
     pub(super) const fn len(&self) -> usize {

@@ -1,70 +1,82 @@
-//! Who will have each shard when the last plan is carried out. When a member goes, all others must plan again. With the
-//! forecast they need not read all shards for that. A wrong forecast costs a failed claim or a short wait, and then a read.
+//! Which member should have each shard.
+//!
+//! The table comes from a read of all shards. The watch reports releases but no claims, so the table assumes that each
+//! member acquires what is planned for it. When a member leaves, the others can then plan again without a read. A wrong
+//! assumption costs a failed claim or a short wait, and then a read.
 
 use super::balance::assign;
 use super::places::{MemberId, Places};
 use crate::locks::calls::Claim;
 use crate::records::Stored;
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Forecast {
-    /// By place. It is not empty.
+/// It is empty until the shards have been read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Table {
+    /// The members of the last plan, in the order of their places.
     members: Vec<MemberId>,
-    shards: Vec<Expected>,
+    shards: Vec<Entry>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Expected {
-    /// The place of the member that should have the shard.
-    pub(super) place: usize,
+pub(super) struct Entry {
+    /// The place of the member that should have the shard. `None` if no member gets a share.
+    pub(super) place: Option<usize>,
     pub(super) stage: Stage,
-    /// The record that the last read has shown, until it is released. Only its version can delete it.
+    /// The record that the last read has shown, until it is released. Deleting a dead member's record needs its version.
     pub(super) claim: Option<Box<Stored<Claim>>>,
 }
 
-/// The watch reports releases, but no claims.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Stage {
-    /// Another member must release it first.
+    /// Another member must release the shard first.
     Moving,
-    /// Its member has it, or can claim it.
+    /// The planned member has the shard, or can claim it.
     Settled,
-    /// It was released against the plan. The report can be faster than the read that shows why.
-    Released,
+    /// The shard is free, although no plan has moved it. The watch can report that before a read shows why.
+    Free,
 }
 
-impl Forecast {
-    pub(super) fn new(places: &Places, shards: Vec<Expected>) -> Option<Self> {
-        (!shards.is_empty()).then(|| Self { members: places.members.clone(), shards })
+impl Table {
+    /// Plans for the shards as they were read: each entry has the place of its current holder.
+    pub(super) fn new(places: &Places, shards: Vec<Entry>) -> Self {
+        let mut table = Self { members: places.members.clone(), shards };
+        table.plan(places);
+        table
     }
 
-    pub(super) fn shards(&self) -> impl Iterator<Item = (u16, &Expected)> {
-        (0..).zip(&self.shards)
+    /// Assigns the shards to these members, with the fewest moves from the last plan.
+    pub(super) fn plan(&mut self, places: &Places) {
+        let new_places: Vec<_> = self.members.iter().map(|member| places.get(*member)).collect();
+        let holders: Vec<_> = self.shards.iter().map(|shard| new_places[shard.place?]).collect();
+        let mut targets = assign(&places.weights, &holders).into_iter();
+        for (shard, holder) in self.shards.iter_mut().zip(holders) {
+            shard.place = targets.next();
+            if shard.place != holder {
+                shard.stage = if shard.stage == Stage::Free { Stage::Settled } else { Stage::Moving };
+            }
+        }
+        self.members.clone_from(&places.members);
     }
 
     pub(super) fn on_released(&mut self, index: u16) {
         if let Some(shard) = self.shards.get_mut(usize::from(index)) {
-            shard.stage = if shard.stage == Stage::Moving { Stage::Settled } else { Stage::Released };
+            shard.stage = if shard.stage == Stage::Moving { Stage::Settled } else { Stage::Free };
             shard.claim = None;
         }
     }
 
-    pub(super) fn knows_all(&self, places: &Places) -> bool {
-        self.members.iter().filter(|member| places.get(**member).is_some()).count() == places.len()
+    /// Whether a plan for these members needs no read. A member that the table does not know may have acquired any shards.
+    pub(super) fn covers(&self, places: &Places, of: u16) -> bool {
+        let known = self.members.iter().filter(|member| places.get(**member).is_some()).count();
+        self.shards.len() == usize::from(of) && known == places.len()
     }
 
-    /// The forecast for other members. There is none without members.
-    pub(super) fn for_members(mut self, places: &Places) -> Option<Self> {
-        let new_places: Vec<_> = self.members.iter().map(|member| places.get(*member)).collect();
-        let owners: Vec<_> = self.shards.iter().map(|shard| new_places[shard.place]).collect();
-        let targets = assign(&places.weights, &owners);
-        self.shards.truncate(targets.len());
-        for ((shard, owner), target) in self.shards.iter_mut().zip(owners).zip(targets) {
-            shard.place = target;
-            if owner != Some(target) {
-                shard.stage = if shard.stage == Stage::Released { Stage::Settled } else { Stage::Moving };
-            }
-        }
-        Self::new(places, self.shards)
+    pub(super) fn shards(&self) -> impl Iterator<Item = (u16, &Entry)> {
+        (0..).zip(&self.shards)
+    }
+
+    /// The member that should have this shard.
+    pub(super) fn member_for(&self, index: u16) -> Option<MemberId> {
+        Some(self.members[self.shards.get(usize::from(index))?.place?])
     }
 }

@@ -1,4 +1,4 @@
-//! While the watch works, shards move without a read of all shards. The simulation judges only the result.
+//! While the watch works, only a new member reads all shards before they move. The simulation judges only the result.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -20,6 +20,13 @@ fn balance(stage: &mut Stage, members: Range<usize>) -> Duration {
 fn join(stage: &mut Stage, process: usize) -> Duration {
     stage.join(process, list(OF, REST));
     balance(stage, 0..process + 1)
+}
+
+/// The fourth process joins. It reads the shards once, and that read is taken out of the calls.
+fn join_with_one_read(stage: &mut Stage) {
+    join(stage, 3);
+    let reads = stage.calls.extract_if(.., |(_, operation, _)| reads_shards(operation));
+    assert_eq!(reads.map(|(process, ..)| process).collect::<Vec<_>>(), [3], "{:?}", stage.kind);
 }
 
 fn leave(stage: &mut Stage) -> Duration {
@@ -52,10 +59,10 @@ fn wasted_calls(stage: &Stage) -> usize {
 }
 
 #[test]
-fn a_join_a_leave_and_a_crash_cost_no_read_of_shards_and_no_failed_claim() {
+fn a_join_costs_one_read_of_shards_a_leave_and_a_crash_none_and_no_claim_fails() {
     for kind in StoreKind::ALL {
         let mut stage = three_members(kind, Watch::Works);
-        join(&mut stage, 3);
+        join_with_one_read(&mut stage);
         leave(&mut stage);
         assert_eq!(wasted_calls(&stage), 0, "{kind:?}");
         rest(&mut stage);
@@ -82,7 +89,7 @@ fn a_member_that_hears_of_no_release_reads_before_the_next_renewal() {
 fn a_new_replica_does_not_list_all_claims_while_a_rollout_goes_on() {
     for kind in StoreKind::ALL {
         let mut stage = three_members(kind, Watch::Works);
-        join(&mut stage, 3);
+        join_with_one_read(&mut stage);
         stage.play(SECOND * 2);
         assert_eq!(wasted_calls(&stage) + stage.count(|it| matches!(it, Operation::ListClaims(_))), 0, "{kind:?}");
     }
@@ -101,7 +108,7 @@ fn without_a_watch_a_member_that_comes_or_goes_is_noticed_within_a_second() {
 fn all_members_take_the_shards_of_a_dead_one_as_soon_as_its_session_has_ended() {
     for kind in StoreKind::ALL {
         let mut stage = three_members(kind, Watch::Works);
-        join(&mut stage, 3);
+        join_with_one_read(&mut stage);
         stage[3].life = Life::Frozen;
         stage.play_until(|stage| stage.sessions().len() < 4);
         assert!(balance(&mut stage, 0..3) < SECOND / 5, "{kind:?}");
@@ -112,7 +119,7 @@ fn all_members_take_the_shards_of_a_dead_one_as_soon_as_its_session_has_ended() 
 fn a_leave_is_followed_by_no_read_of_shards_while_a_rollout_goes_on() {
     for kind in WITHOUT_EXPIRY {
         let mut stage = three_members(kind, Watch::Works);
-        join(&mut stage, 3);
+        join_with_one_read(&mut stage);
         leave(&mut stage);
         stage.play(SECOND * 2);
         assert_eq!(wasted_calls(&stage), 0, "{kind:?}");

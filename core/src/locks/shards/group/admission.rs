@@ -30,9 +30,9 @@ impl Group {
     /// Any slot that the last read has shown free. So replicas that start together rarely collide.
     pub(super) fn free_slot(&mut self, turn: &Turn<'_>) -> Option<u16> {
         let mut taken = self.own_slots();
-        taken.extend(self.reads.members.iter().map(|(slot, _)| slot.index));
+        taken.extend(self.records.iter().map(|(slot, _)| slot.index));
         // A note that outlasts its membership must not pass for that of the next one in its slot.
-        taken.extend(self.reads.members.iter().filter_map(|(_, claim)| claim.content.by.purpose.note()?.member));
+        taken.extend(self.records.iter().filter_map(|(_, claim)| claim.content.by.purpose.note()?.member));
         let free: Vec<_> = (0..SLOTS_MAX).filter(|index| !taken.contains(index)).collect();
         self.slots_chosen += 1;
         let choice = hash(turn.cx.settings.seed, self.slots_chosen).checked_rem(free.len() as u64)?;
@@ -54,9 +54,7 @@ impl Group {
             Admission::New => self.restarts.not_before,
         };
         if leaves_since.is_some() || (!self.places.is_empty() && (now < joins_at || !turn.cx.is_healthy)) {
-            if now < joins_at {
-                self.reads.members_by(joins_at);
-            } else if admission == Admission::New && leaves_since.is_none() {
+            if now >= joins_at && admission == Admission::New && leaves_since.is_none() {
                 turn.cx.tell(LockNotice::MemberDelayed(self.name.clone(), NoShare::Unhealthy));
             }
             return Ok(Admission::Delayed(joins_at));

@@ -18,7 +18,7 @@ fn working(all: &[Live]) -> BTreeSet<MemberId> {
 impl Group {
     /// Whether a record gives nobody a right.
     pub(super) fn is_dead(&self, turn: &Turn<'_>, claim: &Stored<Claim>) -> bool {
-        claim.version.written_on != turn.cx.session.server.server() || self.reads.has_ended(claim.content.by.session)
+        claim.version.written_on != turn.cx.session.server.server() || self.sessions.has_ended(claim.content.by.session)
     }
 
     /// Whether an older program has a member. All must then plan as it does, or two could each leave a shard to the other.
@@ -28,7 +28,7 @@ impl Group {
 
     /// Deletes the records that are dead, and lists the others. Returns whether that list has changed.
     pub(super) fn find_live(&mut self, turn: &mut Turn<'_>, me: SessionId) -> bool {
-        let (own, records) = (self.own_slots(), &self.reads.members);
+        let (own, records) = (self.own_slots(), &self.records);
         // This process knows better than the read which records it still has.
         let counts = |slot: &Slot, by: &Claimant| by.session != me || own.contains(&slot.index);
         let is_note = |slot, by: &Claimant| by.purpose.note().is_some() && counts(slot, by);
@@ -56,11 +56,11 @@ impl Group {
             // In etcd a member that has died looks like one that has left.
             let may_have_died = |(session, _): &MemberId| {
                 turn.cx.settings.store.ends_sessions()
-                    || self.reads.has_ended(*session)
-                    || self.reads.is_overdue(*session)
+                    || self.sessions.has_ended(*session)
+                    || self.sessions.is_overdue(*session)
             };
             if working(&self.live).difference(&working(&live)).any(may_have_died) {
-                self.reads.on_death();
+                self.schedule.on_death();
             }
         }
         self.live = live;
@@ -75,7 +75,7 @@ impl Group {
             return Places::new(sharing.map(|live| (live.id, Weights::ByIndex)).collect());
         }
         let with = |(state, may_stall): (MemberState, bool)| -> Vec<_> {
-            let sharing = live.clone().filter(|live| live.state == Some(state) && !self.reads.is_overdue(live.id.0));
+            let sharing = live.clone().filter(|live| live.state == Some(state) && !self.sessions.is_overdue(live.id.0));
             let sharing = sharing
                 .filter(|live| !self.doubts.has_other(live.id) && (may_stall || !self.doubts.has_stalled(live.id)));
             sharing

@@ -4,73 +4,98 @@ mod admission;
 mod live;
 mod notes;
 mod plan;
-mod quotas;
 mod reads;
+mod survey;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use self::notes::Notes;
-use self::reads::Reads;
+use self::reads::Round;
 use super::doubts::Doubts;
 use super::member::{Admission, Member, Yielding};
 use super::places::{Live, Places};
 use super::reply;
 use super::restarts::Restarts;
-use crate::locks::calls::Subject;
+use super::schedule::Schedule;
+use super::sessions::Sessions;
+use super::table::Table;
+use crate::locks::calls::{Claim, Subject};
 use crate::locks::ids::{GroupName, Owner, Slot, Space, Ticket};
 use crate::locks::messages::{LockNotice, LockSettings};
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::{GroupCounts, ListParameters, NoShare, OWNERS_MAX, ShardReply};
+use crate::records::Stored;
 use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Group {
     name: GroupName,
-    /// That of the members here, or else of the oldest member, or else the last one.
+    /// The number of shards. It comes from the members of this process, or else from the oldest member of any process.
+    /// Without members it stays as it was.
     of: u16,
-    /// The members in this process.
+    /// Something has happened since the group has [settled](Self::settle).
+    pub(super) is_due: bool,
+
+    // What this process has in the group.
     members: BTreeMap<Owner, Member>,
-    /// The memberships and notes of all processes, oldest first.
-    live: Vec<Live>,
-    doubts: Doubts,
-    /// Those of the last quotas.
-    places: Places,
     notes: Notes,
+    restarts: Restarts,
     /// How often this process has chosen a slot for a membership or a note.
     slots_chosen: u64,
-    pub(super) reads: Reads,
-    /// The shards that had no owner at the last plan, and since when.
+
+    // What it reads.
+    schedule: Schedule,
+    round: Round,
+    /// The memberships and notes of all processes as they were last read, oldest first.
+    records: Vec<(Slot, Stored<Claim>)>,
+    records_read_at: Option<Instant>,
+    sessions: Sessions,
+
+    // What it concludes.
+    /// The records whose sessions have not ended, oldest first.
+    live: Vec<Live>,
+    doubts: Doubts,
+    places: Places,
+    table: Table,
+    /// The shards that had no holder at the last read, and since when.
     free_since: BTreeMap<u16, Instant>,
-    /// How many of them had none half a renewal interval earlier, so that moves raise no alert. The shards of members that
-    /// seem dead count too.
+    /// How many shards have had no holder for half a renewal interval, so that moves raise no alert. The shards of members
+    /// that seem dead count too.
     unowned: Option<usize>,
-    /// Those of them whose release by this process fails. The others count them as owned, so they are failing shards here.
+    /// How many of those shards this process fails to release. Other processes count them as held, so this one reports
+    /// them as failing.
     unreleased: usize,
-    restarts: Restarts,
-    /// Something has happened since it has [settled](Self::settle).
-    pub(super) is_due: bool,
 }
 
 impl Group {
     pub(super) fn new(name: GroupName, of: u16, now: Instant) -> Self {
-        let (members, live, reads) = (BTreeMap::new(), Vec::new(), Reads::new());
         Self {
             name,
             of,
-            members,
-            live,
+            is_due: false,
+            members: BTreeMap::new(),
+            notes: Notes::default(),
+            restarts: Restarts::new(now),
+            slots_chosen: 0,
+            schedule: Schedule::new(now),
+            round: Round::default(),
+            records: Vec::new(),
+            records_read_at: None,
+            sessions: Sessions::default(),
+            live: Vec::new(),
             doubts: Doubts::default(),
             places: Places::default(),
-            notes: Notes::default(),
-            slots_chosen: 0,
-            reads,
+            table: Table::default(),
             free_since: BTreeMap::new(),
             unowned: None,
             unreleased: 0,
-            restarts: Restarts::new(now),
-            is_due: false,
         }
+    }
+
+    /// Whether shards are moving, or have moved a moment ago.
+    pub(super) fn is_changing(&self) -> bool {
+        self.schedule.has_unchecked_change() || self.members.values().any(Member::lacks_shards)
     }
 
     pub(super) fn has_members(&self) -> bool {
@@ -86,11 +111,11 @@ impl Group {
     }
 
     pub(super) fn can_be_forgotten(&self) -> bool {
-        self.members.is_empty() && !self.reads.is_open()
+        self.members.is_empty() && !self.round.awaits_response()
     }
 
     pub(super) fn counts(&self, now: Instant, settings: &LockSettings) -> GroupCounts {
-        let is_current = self.reads.answered_at.is_some_and(|at| now.since(at) < settings.timings.lease_ttl());
+        let is_current = self.records_read_at.is_some_and(|at| now.since(at) < settings.timings.lease_ttl());
         let held = self.members.values().map(|member| member.shards.len()).sum();
         let unreleased = if is_current { self.unreleased } else { 0 };
         let failing = unreleased + self.members.values().map(|member| member.failing().count()).sum::<usize>();
@@ -123,7 +148,7 @@ impl Group {
                 turn.cx.tell(LockNotice::MemberDelayed(self.name.clone(), NoShare::OwnersRestart(delay)));
                 Admission::Delayed(now.after(delay))
             });
-            self.reads.members_by(now);
+            self.schedule.on_members_outdated(now);
             Member::new(self.name.clone(), parameters.of, admission, now)
         });
         if member.of == parameters.of {
@@ -160,28 +185,33 @@ impl Group {
         for member in self.members.values_mut() {
             member.yielding = Yielding::No;
         }
-        self.reads.members_by(turn.now.boot);
+        self.schedule.on_members_outdated(turn.now.boot);
+    }
+
+    /// Anything may have changed before the watch began.
+    pub(super) fn on_watch_began(&mut self, now: Instant) {
+        self.schedule.on_members_outdated(now);
+        self.schedule.on_shards_outdated(now);
+    }
+
+    pub(super) fn on_member_reported(&mut self, now: Instant) {
+        self.schedule.on_member_reported(now);
     }
 
     /// The watch has reported the release of a shard, or of a membership that is not known to be of this session.
     pub(super) fn on_released(&mut self, turn: &mut Turn<'_>, slot: &Slot) {
         if slot.name.space() == Space::Members {
-            return self.reads.on_report(turn);
+            return self.on_member_reported(turn.now.boot);
         }
-        self.reads.on_shard_released(turn.now.boot, slot.index);
-        self.reads.on_progress(turn);
+        self.table.on_released(slot.index);
+        self.round.on_released(slot.index);
+        self.schedule.on_change(turn.now.boot);
         self.free_since.remove(&slot.index);
-        for member in self.members.values_mut().filter(|member| member.admission.is_joining()) {
-            member.freed.insert(slot.index);
-        }
         self.on_free(turn, slot.index);
-        self.reads.on_change(turn);
     }
 
-    pub(super) fn on_free(&mut self, turn: &mut Turn<'_>, index: u16) {
-        for member in self.members.values_mut().filter(|member| member.awaited.contains(&index)) {
-            member.on_free(turn, index);
-        }
+    fn on_free(&mut self, turn: &mut Turn<'_>, index: u16) {
+        self.members.values_mut().for_each(|member| member.on_free(turn, index));
     }
 
     /// A claim has succeeded or failed, or a term has ended.
@@ -192,14 +222,16 @@ impl Group {
         if slot.name.space() == Space::Members && self.on_note_change(turn, slot.index, pause) {
             return;
         }
-        self.reads.on_progress(turn);
         for member in self.members.values_mut() {
+            let held = member.shards.len();
             if slot.name.space() == Space::Members {
                 if member.on_membership_change(turn, slot.index) {
-                    self.reads.members_by(at);
+                    self.schedule.on_members_outdated(at);
                 }
             } else if member.on_shard_change(turn, slot.index) {
-                self.reads.table_by(at);
+                self.schedule.on_shards_outdated(at);
+            } else if member.shards.len() > held {
+                self.schedule.on_change(turn.now.boot);
             }
         }
         if let Some(why) = refusal {
@@ -210,7 +242,7 @@ impl Group {
     /// Gives the replies that are due, releases what is due, and plans the next step.
     pub(super) fn settle(&mut self, turn: &mut Turn<'_>, versions: &mut u64) {
         let (now, is_running) = (turn.now.boot, turn.cx.is_running());
-        let is_planned = !self.reads.will_plan(now);
+        let is_planned = !self.awaits_table(turn);
         let is_over = |member: &Member| !is_running && member.has_stopped(now);
         for member in self.members.values_mut() {
             if is_over(member) || member.answer_at(turn, is_planned).is_some_and(|at| at <= now) {
@@ -226,7 +258,7 @@ impl Group {
         }
         for member in self.members.values_mut() {
             if member.withdraw(turn) {
-                self.reads.members_by(now);
+                self.schedule.on_members_outdated(now);
             }
         }
         for index in self.members.values_mut().flat_map(|member| member.release_stopped(turn)).collect::<Vec<_>>() {
@@ -235,7 +267,7 @@ impl Group {
         if is_running && self.has_members() && turn.cx.session.id().is_some() {
             turn.cx.effects.extend(turn.cx.watch.need(now));
         }
-        let of_group = [self.settle_notes(turn), self.check_progress(turn), self.read(turn)].into_iter().flatten();
+        let of_group = [self.settle_notes(turn), self.read(turn)].into_iter().flatten();
         let of_members = self.members.values().flat_map(|member| {
             let stopping = member.stopping.iter().map(|stopping| stopping.until);
             stopping.chain(member.answer_at(turn, is_planned)).chain(member.answers.silent_at())
@@ -247,7 +279,7 @@ impl Group {
     fn end(&mut self, turn: &mut Turn<'_>, member: Member) {
         self.restarts.on_owner_ended(turn.now.boot, member.answers.life());
         // The release of an own membership is not reported.
-        self.reads.members_by(turn.now.boot);
+        self.schedule.on_members_outdated(turn.now.boot);
         for index in member.end(turn) {
             self.on_free(turn, index);
         }

@@ -20,7 +20,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The notes that this process has or claims.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Notes {
-    /// Each with its slot. Oldest first.
+    /// The slot and the content of each note, oldest first.
     own: Vec<(u16, Note)>,
     /// A new list of failing shards waits until then, because each note makes all members read.
     quiet_until: Option<Instant>,
@@ -60,7 +60,7 @@ impl Group {
         let Some(at) = self.notes.slots().position(|own| own == index) else { return false };
         match turn.progress(&self.name.members().slot(index)) {
             Progress::Claiming => {}
-            Progress::Held(_) => self.reads.members_by(turn.now.boot),
+            Progress::Held(_) => self.schedule.on_members_outdated(turn.now.boot),
             Progress::Nothing => {
                 self.notes.own.remove(at);
                 self.notes.retry_at = Some(turn.now.boot.after(pause.unwrap_or(RETRY_PAUSE)));
@@ -81,7 +81,7 @@ impl Group {
         for (index, _) in self.notes.own.iter().copied().filter(is_outdated).collect::<Vec<_>>() {
             self.notes.own.retain(|(own, _)| *own != index);
             turn.update(&members.slot(index), |name, _| give_up(name));
-            self.reads.members_by(now);
+            self.schedule.on_members_outdated(now);
         }
         let mut due: Vec<_> = self.members.values().filter_map(Member::leaving_note_at).collect();
         let Notes { quiet_until, retry_at, .. } = self.notes;

@@ -1,161 +1,131 @@
-//! Turns a read of all shards into claims and releases.
+//! Decides which shards the members of this process release and claim.
+//!
+//! A member releases the shards above its quota, which follows from the list of members alone. It claims the shards that the
+//! table assigns to it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::Group;
-use super::reads::Table;
-use crate::ids::Revision;
-use crate::locks::calls::Claim;
-use crate::locks::ids::SessionId;
+use crate::locks::member_records::MemberState;
 use crate::locks::messages::LockNotice;
-use crate::locks::name::Progress;
 use crate::locks::names::Turn;
-use crate::locks::shards::balance::assign;
-use crate::locks::shards::doubts::Lag;
-use crate::locks::shards::member::Admission;
-use crate::locks::shards::places::MemberId;
-use crate::locks::shards::table::{Expected, Forecast, Stage};
-use crate::time::Instant;
+use crate::locks::shard_messages::NoShare;
+use crate::locks::shards::balance::quota;
+use crate::locks::shards::member::{Admission, Member, Yielding};
+use crate::locks::shards::places::Live;
+use crate::locks::shards::table::Stage;
 
-/// Who has a shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Holder {
-    /// It can be claimed.
-    Nobody,
-    /// A live session has it without a membership, and is about to release it.
-    NoMember,
-    Member(MemberId),
-}
-
-impl Holder {
-    const fn member(self) -> Option<MemberId> {
-        if let Self::Member(id) = self { Some(id) } else { None }
-    }
-}
+/// A fault that hits all replicas makes them unhealthy one probe apart, which by default is 2 s. Without this delay the
+/// last one would get all shards.
+const YIELD_DELAY: Duration = Duration::from_secs(3);
 
 impl Group {
-    pub(super) fn plan(&mut self, turn: &mut Turn<'_>, mut table: Table) {
-        if table.of != self.of {
-            return self.reads.table_by(turn.now.boot);
+    /// Returns whether the places have changed.
+    pub(super) fn update_places(&mut self, turn: &Turn<'_>) -> bool {
+        let admitted = self.members.values().find(|member| matches!(member.admission, Admission::Admitted(_)));
+        let oldest = self.live.iter().find(|live| live.state.is_some());
+        self.of = admitted.map(|member| member.of).or(oldest.map(|live| live.of)).unwrap_or(self.of);
+        self.doubts.expire(turn.now.boot);
+        let places = self.find_places();
+        let has_changed = std::mem::replace(&mut self.places, places) != self.places;
+        if has_changed {
+            self.doubts.on_new_plan();
         }
-        // This process knows better than the read what it has.
-        let own = table.claims.extract_if(.., |_, claim| turn.cx.is_own(claim.content.by.session));
-        let own: BTreeSet<_> = own.map(|(index, _)| index).collect();
-        table.claims.retain(|index, _| !table.released.contains(index));
-        let holders = self.holders(turn, &table);
-        self.count_unowned(turn, &holders, &own);
-        let owners: Vec<_> = holders.iter().map(|holder| self.places.get(holder.member()?)).collect();
-        let targets = assign(&self.places.weights, &owners);
-        // No other process can claim a shard whose release has not succeeded.
-        let is_free = |index: u16| holders[usize::from(index)] == Holder::Nobody && !own.contains(&index);
-        let has_stalled = self.find_stalled(turn, &table, is_free, &targets);
-        let is_balanced = !targets.is_empty()
-            && (0..).zip(owners.iter().zip(&targets)).all(|(index, (owner, target))| {
-                let is_kept_here = || self.members.values().any(|member| member.shards.contains_key(&index));
-                *owner == Some(*target) && (table.claims.contains_key(&index) || is_kept_here())
-            });
-        let sessions = table.claims.values().map(|claim| claim.content.by.session).collect();
-
-        let expected =
-            (0..).zip(holders.into_iter().zip(owners).zip(targets)).map(|(index, ((holder, owner), place))| {
-                let claim = table.claims.remove(&index).map(Box::new);
-                let is_in_the_way = claim.is_some() || holder != Holder::Nobody;
-                let stage = if is_in_the_way && owner != Some(place) { Stage::Moving } else { Stage::Settled };
-                Expected { place, stage, claim }
-            });
-        self.reads.forecast = Forecast::new(&self.places, expected.collect());
-        self.follow_forecast(turn);
-        self.reads.progress_at = None;
-        self.plan_next_read(turn, sessions, is_balanced);
-        if has_stalled {
-            // Only a read shows which shards of those members are free.
-            self.reads.table_by(turn.now.boot);
-            self.set_quotas(turn, true);
-        }
+        has_changed
     }
 
-    fn holders(&self, turn: &Turn<'_>, table: &Table) -> Vec<Holder> {
-        let mut holders = vec![Holder::Nobody; table.of.into()];
-        let members: BTreeMap<_, _> = self.reads.members.iter().map(|(slot, it)| (slot.index, &it.content)).collect();
-        for (index, shard) in table.claims.iter().filter(|(_, claim)| !self.is_dead(turn, claim)) {
-            let member = shard.content.by.purpose.member().and_then(|at| members.get_key_value(&at));
-            let owner = member.filter(|(_, member)| member.is_of_process_of(&shard.content, turn.cx.settings.store));
-            holders[usize::from(*index)] =
-                owner.map_or(Holder::NoMember, |(at, it)| Holder::Member((it.by.session, *at)));
-        }
-        for member in self.members.values() {
-            let holder = match (member.admission, turn.cx.session.id()) {
-                (Admission::Admitted(membership), Some(me)) => Holder::Member((me, membership.index)),
-                _ => Holder::NoMember,
+    /// Whether the members here must leave their shards to healthy ones. If this process has notes, they decide. So of two
+    /// that get unhealthy together, the later one reads the note of the earlier one, and stays.
+    fn find_yielding(&mut self, turn: &mut Turn<'_>) {
+        let (me, is_old_plan) = (turn.cx.session.id(), self.has_old_member());
+        let others_work = self.places.members.iter().any(|(session, _)| Some(*session) != me);
+        let (now, mut begins) = (turn.now.boot, false);
+        for member in self.members.values_mut() {
+            let has_no_place = is_old_plan || member.place(me, &self.places).is_none();
+            let is_admitted = matches!(member.admission, Admission::Admitted(_));
+            let must_yield = !turn.cx.is_healthy && is_admitted && others_work && has_no_place;
+            member.yielding = match member.yielding {
+                _ if !must_yield => Yielding::No,
+                Yielding::No => Yielding::From(now.after(YIELD_DELAY)),
+                Yielding::From(at) if now < at => Yielding::From(at),
+                Yielding::From(_) | Yielding::Now => {
+                    begins |= member.yielding != Yielding::Now;
+                    Yielding::Now
+                }
             };
-            // The others see a shard that is stopping as this member's, and all must plan alike.
-            // One that was lost with a session stays under `stopping`, and may have another owner by now.
-            let is_held = |index, token| turn.progress(&self.name.shards().slot(index)) == Progress::Held(token);
-            for (index, _) in member.terms().filter(|&(index, token)| index < table.of && is_held(index, token)) {
-                holders[usize::from(index)] = holder;
-            }
         }
-        holders
+        if begins {
+            turn.cx.tell(LockNotice::MemberDelayed(self.name.clone(), NoShare::Unhealthy));
+        }
     }
 
-    /// `own` has the shards whose records name this process.
-    fn count_unowned(&mut self, turn: &Turn<'_>, holders: &[Holder], own: &BTreeSet<u16>) {
-        let (now, patience) = (turn.now.boot, turn.cx.settings.timings.keepalive_interval() / 2);
-        let free = (0..).zip(holders).filter(|(_, holder)| holder.member().is_none());
-        self.free_since = free.map(|(index, _)| (index, *self.free_since.get(&index).unwrap_or(&now))).collect();
-        let seems_dead = |id: &MemberId| self.reads.is_overdue(id.0) || self.doubts.is_replaced(*id);
-        let of_dead = holders.iter().filter_map(|holder| holder.member()).filter(seems_dead).count();
-        let is_long = |since: &&Instant| now.since(**since) >= patience;
-        self.unowned = Some(of_dead + self.free_since.values().filter(is_long).count());
-        self.unreleased = own.iter().filter_map(|index| self.free_since.get(index)).filter(is_long).count();
+    /// Plans again, with the latest members and sessions. `has_changed`: the caller knows that a member has changed.
+    pub(super) fn plan(&mut self, turn: &mut Turn<'_>, has_changed: bool) {
+        let has_changed = self.update_places(turn) || has_changed;
+        let is_current = turn.cx.watch.has_begun() && !self.awaits_table(turn);
+        let can_use_table = has_changed && is_current && self.table.covers(&self.places, self.of);
+        self.find_yielding(turn);
+        let needs_shards = self.set_quotas(turn, has_changed);
+        if has_changed {
+            self.schedule.on_change(turn.now.boot);
+            self.table.plan(&self.places);
+        }
+        if needs_shards && can_use_table {
+            self.claim_planned(turn);
+        } else if needs_shards {
+            self.schedule.on_shards_outdated(turn.now.boot);
+        }
+        // A delayed member joins as soon as no other member can work, and it needs a read of the members for that.
+        let is_delayed =
+            |member: &Member| member.leaves_since.is_none() && matches!(member.admission, Admission::Delayed(_));
+        if self.places.is_empty() && self.members.values().any(is_delayed) {
+            self.schedule.on_members_outdated(turn.now.boot);
+        }
     }
 
-    /// Doubts the other processes that do not claim the free shards of their shares. Returns whether there is a new one.
-    fn find_stalled(
-        &mut self,
-        turn: &mut Turn<'_>,
-        table: &Table,
-        is_free: impl Fn(u16) -> bool,
-        targets: &[usize],
-    ) -> bool {
-        let mut lagging = BTreeMap::new();
-        for (index, since) in self.free_since.iter().filter(|(index, _)| is_free(**index)) {
-            let member = targets.get(usize::from(*index)).map(|place| self.places.members[*place]);
-            if let Some((session, _)) = member.filter(|id| !turn.cx.is_own(id.0) && !self.doubts.has_stalled(*id)) {
-                let lag = lagging.entry(session).or_insert(Lag { since: *since, token: Revision(0) });
-                lag.since = lag.since.min(*since);
+    /// Begins to release the shards above each quota. Returns whether a member needs a new plan to fill its quota.
+    fn set_quotas(&mut self, turn: &mut Turn<'_>, has_changed: bool) -> bool {
+        let (places, me) = (&self.places, turn.cx.session.id());
+        let mut needs_shards = false;
+        for member in self.members.values_mut().filter(|member| !matches!(member.yielding, Yielding::From(_))) {
+            let Some(place) = member.place(me, places).filter(|_| !member.withdraws()) else {
+                // A member that is noted as unhealthy but does not withdraw keeps its shards. Its note is about to be replaced,
+                // or the notes of the other members here are not written yet.
+                let id = me.zip(member.admission.index());
+                let is_noted = |live: &Live| Some(live.id) == id && live.state == Some(MemberState::Unhealthy);
+                if member.withdraws() || !self.live.iter().any(is_noted) {
+                    member.stop_all(turn);
+                }
+                continue;
+            };
+            let quota = quota(place, places.len(), self.of.into());
+            let is_new = has_changed || quota != member.quota;
+            member.set_quota(turn, quota, places.weights[place]);
+            if is_new && member.lacks_shards() {
+                member.awaited.clear();
+                needs_shards = true;
             }
         }
-        for Claim { by, token } in table.claims.values().map(|claim| &claim.content) {
-            lagging.entry(by.session).and_modify(|lag: &mut Lag| lag.token = lag.token.max(*token));
-        }
-        let patience = self.reads.patience(turn);
-        let long_ago = |since| table.began.since(since) >= patience;
-        let stalled = self.doubts.find_stalled(turn.now.boot, long_ago, lagging);
-        let mut replicas = BTreeSet::new();
-        for live in self.live.iter().filter(|live| stalled.contains(&live.id.0)) {
-            self.doubts.on_stalled(turn, live.id);
-            if replicas.insert(&live.identity) {
-                turn.cx.tell(LockNotice::MemberStalled(self.name.clone(), live.identity.clone()));
-            }
-        }
-        if let Some(since) = self.doubts.oldest_lag() {
-            self.reads.table_by(since.after(patience));
-        }
-        !stalled.is_empty()
+        needs_shards
     }
 
-    fn plan_next_read(&mut self, turn: &Turn<'_>, of_shards: BTreeSet<SessionId>, is_balanced: bool) {
-        let (now, settings) = (turn.now.boot, &turn.cx.settings);
-        let of_members: BTreeSet<_> = self.reads.members.iter().map(|(_, claim)| claim.content.by.session).collect();
-        self.reads.sessions.retain(|id, _| of_shards.contains(id) || of_members.contains(id));
-        if self.follow(turn, of_shards.into_iter()) {
-            self.reads.members_by(now);
+    /// Each member here claims the shards that the table assigns to it, at once or when they are released.
+    pub(super) fn claim_planned(&mut self, turn: &mut Turn<'_>) {
+        // All outdated claims end first, because a shard can pass from one member here to another.
+        for member in self.members.values_mut() {
+            let place = member.place(turn.cx.session.id(), &self.places).filter(|_| member.quota > 0);
+            let planned = self.table.shards().filter(|(_, shard)| place.is_some() && shard.place == place);
+            member.await_shards(turn, planned.map(|(index, _)| index));
         }
-        let polls = !turn.cx.watch.has_begun() && self.members.values().any(|member| !member.awaited.is_empty());
-        let interval = if polls { settings.store.limits.poll_interval } else { settings.timings.keepalive_interval() };
-        if !is_balanced {
-            self.reads.table_by(now.after(interval));
+        let awaited: BTreeSet<_> = self.members.values().flat_map(|member| member.awaited.iter().copied()).collect();
+        for (index, shard) in self.table.shards().filter(|(index, _)| awaited.contains(index)) {
+            match shard.claim.as_deref().filter(|claim| self.is_dead(turn, claim)) {
+                Some(claim) => turn.delete_dead(&self.name.shards().slot(index), claim.clone()),
+                None if shard.stage == Stage::Moving => continue,
+                None => {}
+            }
+            self.members.values_mut().for_each(|member| member.on_free(turn, index));
         }
     }
 }

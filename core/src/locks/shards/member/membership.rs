@@ -57,11 +57,10 @@ impl Member {
     }
 
     pub fn set_admission(&mut self, now: Instant, admission: Admission) {
-        match (std::mem::replace(&mut self.admission, admission), admission) {
-            (Admission::Checking(_), Admission::Admitted(_)) => self.answers.on_admitted(now),
-            (Admission::Delayed(_) | Admission::New, Admission::Claiming(_)) => self.freed.clear(),
-            _ => {}
+        if let (Admission::Checking(_), Admission::Admitted(_)) = (self.admission, admission) {
+            self.answers.on_admitted(now);
         }
+        self.admission = admission;
     }
 
     /// A member that gets no share gives up its membership, which older programs see too. It does so only with its last

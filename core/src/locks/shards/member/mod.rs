@@ -33,13 +33,11 @@ pub struct Member {
     pub claiming: BTreeSet<u16>,
     /// It claims these when their owners have released them.
     pub awaited: BTreeSet<u16>,
-    /// The shards that were released while it joined. Others can learn of it sooner than it is admitted.
-    pub freed: BTreeSet<u16>,
-    /// Oldest first.
+    /// The shards that it must release when their work has stopped, oldest first.
     pub stopping: Vec<Stopping>,
-    /// From its owner's last request.
+    /// How long the work may take to stop, according to the owner's last request.
     pub stop_within: Option<Duration>,
-    /// From its owner's last request.
+    /// The shards whose work fails, according to the owner's last request.
     failing: BTreeSet<u16>,
     /// Its owner has sent `leaving`, or the process stops.
     pub leaves_since: Option<Instant>,
@@ -72,7 +70,6 @@ impl Member {
             shards: BTreeMap::new(),
             claiming: BTreeSet::new(),
             awaited: BTreeSet::new(),
-            freed: BTreeSet::new(),
             stopping: Vec::new(),
             stop_within: None,
             failing: BTreeSet::new(),
@@ -93,6 +90,19 @@ impl Member {
         !self.shards.is_empty() || !self.stopping.is_empty()
     }
 
+    pub fn lacks_shards(&self) -> bool {
+        self.shards.len() < self.quota
+    }
+
+    /// When the member may join, or must leave its shards to healthy members.
+    pub const fn end_of_delay(&self) -> Option<Instant> {
+        if let (Admission::Delayed(at), _) | (_, Yielding::From(at)) = (self.admission, self.yielding) {
+            Some(at)
+        } else {
+            None
+        }
+    }
+
     /// Whether it gives up all its shards, and then its membership.
     pub fn withdraws(&self) -> bool {
         self.leaves_since.is_some() || self.yielding == Yielding::Now
@@ -106,23 +116,23 @@ impl Member {
 
     /// Claims a shard that it awaits, unless a member of this process still has it.
     pub fn on_free(&mut self, turn: &mut Turn<'_>, index: u16) {
-        let slot = self.group.shards().slot(index);
         if let Admission::Admitted(membership) = self.admission
+            && self.awaited.contains(&index)
+            && let slot = self.group.shards().slot(index)
             && self.shards.len() + self.claiming.len() < self.quota
             && turn.progress(&slot) == Progress::Nothing
-            && self.awaited.remove(&index)
         {
+            self.awaited.remove(&index);
             self.claiming.insert(index);
             turn.claim(&slot, Purpose::Shard { member: membership.index });
         }
     }
 
-    /// Claims each shard that is released, until it has enough.
-    pub fn await_any(&mut self, turn: &mut Turn<'_>) {
-        self.awaited = (0..self.of).collect();
-        for index in std::mem::take(&mut self.freed) {
-            self.on_free(turn, index);
-        }
+    /// The member should have exactly these shards. It stops claiming others, and waits for those that it lacks.
+    pub fn await_shards(&mut self, turn: &mut Turn<'_>, planned: impl Iterator<Item = u16>) {
+        let missing: BTreeSet<_> = planned.filter(|index| !self.shards.contains_key(index)).collect();
+        self.stop_claiming(turn, |index| missing.contains(&index));
+        self.awaited = &missing - &self.claiming;
     }
 
     /// Returns whether it has lost the shard, or has failed to get it.
@@ -151,7 +161,7 @@ impl Member {
     }
 
     /// Ends the claims of the shards that it should not get any more.
-    pub fn stop_claiming(&mut self, turn: &mut Turn<'_>, is_still_wanted: impl Fn(u16) -> bool) {
+    fn stop_claiming(&mut self, turn: &mut Turn<'_>, is_still_wanted: impl Fn(u16) -> bool) {
         self.awaited.clear();
         let shards = self.group.shards();
         for index in self.claiming.extract_if(.., |index| !is_still_wanted(*index)) {
