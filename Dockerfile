@@ -2,7 +2,8 @@
 #
 #   docker buildx build --platform linux/amd64,linux/arm64 --tag bellwether:0.4.0 .
 #
-# `make image-binary` and the tests run the same steps without an image builder: see scripts/image-stages.sh.
+# `make image-archive` builds the image without an image builder. It takes the settings of the last stage from
+# packaging/image.json, and a test in tests/image fails if the two differ.
 
 # The same as rust-version in Cargo.toml.
 ARG RUST_VERSION=1.95.0
@@ -41,15 +42,12 @@ COPY base/src base/src/
 COPY core/src core/src/
 COPY stores/src stores/src/
 COPY src src/
-COPY scripts/third-party-licenses.sh scripts/
-RUN mkdir image \
-    && cp "$(scripts/static-build.sh binary "$TARGETARCH")" image/bellwether \
-    && scripts/third-party-licenses.sh "$TARGETARCH" >image/THIRD-PARTY-LICENSES
+COPY LICENSE ./
+COPY scripts/image-files.sh scripts/third-party-licenses.sh scripts/
+RUN mv "$(scripts/image-files.sh "$TARGETARCH")" /image
 
 FROM scratch
-COPY LICENSE /licenses/
-COPY --from=builder /src/image/THIRD-PARTY-LICENSES /licenses/
-COPY --from=builder /src/image/bellwether /
+COPY --from=builder /image/ /
 
 # Numbers, because the image has no /etc/passwd, and because Kubernetes can then see that the user is not root (runAsNonRoot).
 USER 65532:65532

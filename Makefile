@@ -64,8 +64,8 @@ VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 RUST_VERSION = $(shell sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 # The program that the image, the packages and the wheel contain.
 STATIC_PROGRAM = target/image/$(ARCH)/root/bellwether
-IMAGE_ARGS = --tag '$(IMAGE)' --build-arg VERSION=$(VERSION) --build-arg REVISION=$$(git rev-parse HEAD) \
-  --build-arg CREATED=$$(git log -1 --format=%cI) --build-arg SOURCE='$(SOURCE)'
+# The values of the image's labels.
+IMAGE_VALUES = VERSION=$(VERSION) REVISION=$(shell git rev-parse HEAD) CREATED=$(shell git log -1 --format=%cI)
 
 # Helm, Kubernetes and Go's compiler then collect garbage less often, which leaves more processor time for the rest.
 lint test test-slow: export GOGC ?= 300
@@ -94,7 +94,7 @@ picture: ## Run the demo unattended, and draw that run as docs/election.svg
 
 .PHONY: demo-kubernetes
 demo-kubernetes: ## Start two real Kubernetes nodes on this machine with the chart installed, and a shell to try it (needs root)
-	@$(WITH) protoc etcd kubernetes cluster helm faults -- scripts/demo-kubernetes.sh
+	@$(WITH) protoc etcd kubernetes cluster crane helm faults -- scripts/demo-kubernetes.sh
 
 .PHONY: check
 check: ## Run the quick checks in five minutes: formatting, clippy, tests of the core, the local API and etcd, a few faults
@@ -207,8 +207,8 @@ install: ## Build the program and install it into ~/.cargo/bin
 	@$(WITH) protoc -- cargo install --locked --path .
 
 .PHONY: image-binary
-image-binary: ## Build the image's files in target/image, with the steps of the Dockerfile but without an image builder
-	@$(WITH) protoc -- scripts/image-stages.sh
+image-binary: ## Build the image's files in target/image, without an image builder
+	@$(WITH) protoc -- scripts/image-files.sh
 
 .PHONY: image-contents
 image-contents: ## List the image's files with their sizes; fails above 16 MB
@@ -216,7 +216,7 @@ image-contents: ## List the image's files with their sizes; fails above 16 MB
 
 .PHONY: image
 image: ## Build the image, bellwether:<version>, with Docker, or with IMAGE_BUILDER='podman build'
-	$(IMAGE_BUILDER) $(IMAGE_ARGS) .
+	$(IMAGE_BUILDER) --tag '$(IMAGE)' $(addprefix --build-arg ,$(IMAGE_VALUES)) --build-arg SOURCE='$(SOURCE)' .
 
 .PHONY: test-image
 test-image: image ## Build the image with Docker, run it, and test its files
@@ -224,8 +224,9 @@ test-image: image ## Build the image with Docker, run it, and test its files
 
 .PHONY: image-archive
 image-archive: ## Write an image file without Docker, for docker load, podman load, kind load image-archive, ctr images import
-	@folder=$$($(WITH) protoc -- scripts/image-stages.sh '$(ARCH)') && archive=$${folder%/*/*}/bellwether-$(VERSION)-$(ARCH).tar && \
-	  scripts/image-archive.py $(IMAGE_ARGS) --architecture '$(ARCH)' "$$folder" "$$archive" && printf '%s\n' "$$archive"
+	@folder=$$($(WITH) protoc -- scripts/image-files.sh '$(ARCH)') && archive=$${folder%/*/*}/bellwether-$(VERSION)-$(ARCH).tar && \
+	  $(WITH) crane -- env $(IMAGE_VALUES) SOURCE='$(SOURCE)' scripts/image-archive.sh '$(IMAGE)' '$(ARCH)' "$$folder" "$$archive" && \
+	  printf '%s\n' "$$archive"
 
 .PHONY: dist
 dist: ## Build and test all release files: archive, Debian package, wheel, client packages, image, charts, SBOM; prints their folder

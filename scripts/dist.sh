@@ -9,11 +9,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-arch=${1:-$(uname -m)}
-case $arch in
-  x86_64) arch=amd64 ;;
-  aarch64) arch=arm64 ;;
-esac
+arch=$(scripts/static-build.sh architecture "${1:-$(uname -m)}")
 triple=$(scripts/static-build.sh triple "$arch")
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 committed_at=$(git log -1 --format=%ct)
@@ -28,7 +24,7 @@ say() { printf '%s\n' "$*" >&2; }
 # What the tar archive, the Debian package and the wheel contain.
 collect_files() {
   local image
-  image=$(scripts/image-stages.sh "$arch")
+  image=$(scripts/image-files.sh "$arch")
   cp "$image/bellwether" "$image"/licenses/* packaging/systemd/{bellwether.env,bellwether.service,user.conf} "$files/"
   cargo run --quiet --locked --package packaging -- "$files"
 }
@@ -65,10 +61,14 @@ write_image() {
   cp "$archive" "$release/bellwether-$version-image-$arch.tar"
 }
 
-# One file for each member of the workspace is written next to its manifest. So this works on the copy of the sources
-# from which the image was built. The references in the file must not name that folder.
+# cargo-cyclonedx writes a file next to each manifest of the workspace, so it works on a copy of the sources. The
+# references in the SBOM must not name that folder.
 write_sbom() {
-  local sources=target/image/$arch/src
+  local sources=target/dist/sources
+  mkdir "$sources"
+  # Git also lists a deleted file, until its deletion is staged.
+  git ls-files -z --cached --others --exclude-standard | tar --create --ignore-failed-read --null --files-from - |
+    tar --extract --directory "$sources"
   cargo cyclonedx --quiet --format json --spec-version 1.5 --no-build-deps --target "$triple" \
     --manifest-path "$sources/Cargo.toml" --override-filename sbom
   sed "s,path+file://[^\"# ]*,bellwether,g" "$sources/sbom.json" >"$release/bellwether-$version.cdx.json"

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Lists the image's files with their sizes in bytes, and fails when their sum is above the limit.
 #
-#   scripts/image-contents.sh [ARCH]    ARCH: amd64 or arm64. Builds the files first, with the steps of the Dockerfile,
-#                                       unless BELLWETHER_IMAGE names a folder that has them
+#   scripts/image-contents.sh [ARCH]    ARCH: amd64 or arm64. Builds the files first, unless BELLWETHER_IMAGE
+#                                       names a folder that has them
 #
 # The image has no other files: its last stage starts from scratch.
 set -euo pipefail
@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly bytes_most=16000000 # room for another libc or architecture, but not for a large new dependency
 
-folder=${BELLWETHER_IMAGE:-$(scripts/image-stages.sh "$@")}
+folder=${BELLWETHER_IMAGE:-$(scripts/image-files.sh "$@")}
 total=0
 while read -r bytes mode path; do
   printf '%10d  %s  /%s\n' "$bytes" "$mode" "$path"

@@ -60,13 +60,11 @@ collect_files() {
 
 # Nodes keep an image that they have pulled, so a version must never get other contents.
 push_image() {
-  local archive layout pushed published manifests=()
+  local archive pushed published manifests=()
   for archive in "$files/bellwether-$version"-image-*.tar; do
-    layout=$work/${archive##*-}
-    mkdir "$layout" && tar --extract --file "$archive" --directory "$layout"
-    pushed=$(grep -o 'sha256:[0-9a-f]*' "$layout/index.json")
+    pushed=$(crane digest --tarball "$archive")
     # This sets no tag. It creates the repository, so that the registry can say that the version is missing.
-    crane push "$layout" "$image@$pushed"
+    crane push "$archive" "$image@$pushed"
     if published=$(crane manifest "$image:$version" 2>&1); then
       [[ $published == *"$pushed"* ]] || die "$image:$version exists with other contents: release a new version"
     elif [[ $published != *MANIFEST_UNKNOWN* ]]; then
@@ -74,7 +72,8 @@ push_image() {
     fi
     manifests+=(--manifest "$image@$pushed")
   done
-  retry crane index append "${manifests[@]}" --tag "$image:$version"
+  # The images have Docker's media types, so their list has one, too.
+  retry crane index append --docker-empty-base "${manifests[@]}" --tag "$image:$version"
 }
 
 push_charts() {

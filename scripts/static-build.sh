@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Builds the static binary that the image carries. The Dockerfile's builder runs this, and so do the tests.
+# Builds the static binary that the image carries. It runs in the Dockerfile's builder, or on this machine.
 #
 #   scripts/static-build.sh binary ARCH         builds the binary and prints its path
 #   scripts/static-build.sh dependencies ARCH   builds only the dependencies; needs only the manifests
+#   scripts/static-build.sh architecture ARCH   prints the architecture's name in images; also takes that of `uname -m`
 #   scripts/static-build.sh triple ARCH         prints Rust's name of the architecture
 #   scripts/static-build.sh packages ARCH       prints the Debian packages that the build needs besides Rust
 #
@@ -15,7 +16,7 @@ die() {
   say "scripts/static-build.sh: $*"
   exit 1
 }
-usage() { die "usage: scripts/static-build.sh binary|dependencies|triple|packages amd64|arm64"; }
+usage() { die "usage: scripts/static-build.sh binary|dependencies|architecture|triple|packages amd64|arm64"; }
 
 # Rust's name for an architecture. The argument is the name that dpkg and BuildKit use.
 triple_of() {
@@ -35,20 +36,22 @@ cross_prefix_of() {
   esac
 }
 
-own_architecture() {
-  case $(uname -m) in
-    x86_64) echo amd64 ;;
-    aarch64) echo arm64 ;;
-    *) uname -m ;;
+architecture() {
+  case $1 in
+    amd64 | x86_64) echo amd64 ;;
+    arm64 | aarch64) echo arm64 ;;
+    *) die "unknown architecture: $1 (amd64 or arm64)" ;;
   esac
 }
+
+is_native() { [[ $(triple_of "$1") == "$(uname -m)"-* ]]; }
 
 packages() {
   local prefix
   prefix=$(cross_prefix_of "$1")
   # The build script of etcd-client calls protoc, which needs the types that libprotobuf-dev has.
   echo protobuf-compiler libprotobuf-dev
-  if [[ $1 == "$(own_architecture)" ]]; then
+  if is_native "$1"; then
     echo gcc libc6-dev
   else
     # Debian writes package names with '-' where the programs have '_'.
@@ -73,7 +76,7 @@ settle() {
   local flags='-C target-feature=+crt-static'
   if can_pack_relocations "$arch"; then flags+=' -C link-arg=-Wl,-z,pack-relative-relocs'; fi
   export "CARGO_TARGET_${variable^^}_RUSTFLAGS=$flags"
-  if [[ $arch != "$(own_architecture)" ]]; then
+  if ! is_native "$arch"; then
     local compiler
     compiler=$(cross_prefix_of "$arch")-gcc
     type -P "$compiler" >/dev/null || die "no $compiler: install $(packages "$arch" | xargs)"
@@ -117,7 +120,7 @@ binary() {
 
 [[ $# -eq 2 ]] || usage
 case $1 in
-  binary | dependencies | packages) "$1" "$2" ;;
+  binary | dependencies | architecture | packages) "$1" "$2" ;;
   triple) triple_of "$2" ;;
   *) usage ;;
 esac

@@ -27,7 +27,7 @@ jobs:
       # The Kubernetes nodes need root. On Ubuntu, so do the tests that cut a network.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run
 
-  # All other jobs run the steps of the Dockerfile without a builder.
+  # The job above and the release pack their images with crane, and do not run the Dockerfile.
   image:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

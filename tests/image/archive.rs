@@ -1,46 +1,40 @@
 //! The archive that `make image-archive` writes.
 
-use std::fs;
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
+use support::tools::run_command;
 use tempfile::TempDir;
 
 use crate::dockerfile::{Dockerfile, image, repository};
 
-/// Writes an archive as `make image-archive` does, with the files in this folder.
-fn write_archive(folder: &Path, archive: &Path, build_args: &[&str]) -> Result<Output> {
-    let mut command = Command::new(repository().join("scripts/image-archive.py"));
-    command.args(["--tag", "bellwether:test", "--architecture", "amd64"]);
-    for argument in build_args {
-        command.args(["--build-arg", argument]);
-    }
-    command.arg(folder).arg(archive).output().context("cannot run scripts/image-archive.py")
+const NAME: &str = "bellwether:test";
+const CREATED: &str = "2026-12-19T02:15:47+01:00";
+
+fn write_archive(name: &str, folder: &Path, archive: &Path, variables: &[(&str, &str)]) -> Result<String> {
+    let mut command = Command::new(repository().join("scripts/image-archive.sh"));
+    command.args([name, "amd64"]).arg(folder).arg(archive).envs(variables.iter().copied());
+    run_command(command, "")
 }
 
-fn unpack(archive: &Path, folder: &Path) -> Result<()> {
+/// Returns the mode, the owner and the name of each entry.
+fn unpack(archive: &Path, folder: &Path) -> Result<Vec<String>> {
     fs::create_dir_all(folder)?;
-    let status = Command::new("tar").arg("-xf").arg(archive).arg("-C").arg(folder).status()?;
-    ensure!(status.success(), "tar: {status}");
-    Ok(())
+    let mut tar = Command::new("tar");
+    tar.arg("-xvvf").arg(archive).arg("-C").arg(folder);
+    let without_size_and_time = |line: &str| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        [words[0], words[1], words[5]].join(" ")
+    };
+    Ok(run_command(tar, "")?.lines().map(without_size_and_time).collect())
 }
 
-/// The file that a descriptor refers to, after a check of its size and digest.
-fn blob(unpacked: &Path, descriptor: &Value) -> Result<std::path::PathBuf> {
-    let digest = descriptor["digest"]
-        .as_str()
-        .and_then(|it| it.strip_prefix("sha256:"))
-        .context("the descriptor has no SHA-256 digest")?;
-    let path = unpacked.join("blobs/sha256").join(digest);
-    ensure!(descriptor["size"] == fs::metadata(&path)?.len(), "{descriptor}");
-    let sum = Command::new("sha256sum").arg(&path).output()?.stdout;
-    ensure!(sum.starts_with(digest.as_bytes()), "{descriptor} has {}", String::from_utf8_lossy(&sum));
-    Ok(path)
-}
-
-fn json(path: &Path) -> Result<Value> {
+fn read_json(path: &Path) -> Result<Value> {
     Ok(serde_json::from_slice(&fs::read(path)?)?)
 }
 
@@ -48,61 +42,68 @@ fn json(path: &Path) -> Result<Value> {
 fn the_archive_has_the_files_of_the_image_and_what_the_dockerfile_says_of_them() -> Result<()> {
     let work = TempDir::new()?;
     let (archive, unpacked, root) = (work.path().join("a.tar"), work.path().join("a"), work.path().join("root"));
-    // Quotes, spaces and variables in a value are plain text.
-    let source = r#"https://example.com/a "b" $c ${VERSION}"#;
-    let output = write_archive(&image()?, &archive, &["VERSION=7.8.9", &format!("SOURCE={source}")])?;
-    ensure!(output.status.success(), "{output:?}");
+    // Characters that mean something in JSON or to a shell are plain text in a value.
+    let source = r#"https://example.com/a "b" $c ${VERSION} & \n"#;
+    let variables = [("VERSION", "7.8.9"), ("REVISION", ""), ("CREATED", CREATED), ("SOURCE", source)];
+    write_archive(NAME, &image()?, &archive, &variables)?;
+    let digests = Command::new("crane").args(["validate", "--tarball"]).arg(&archive).output()?;
+    ensure!(digests.status.success(), "{digests:?}");
+
     unpack(&archive, &unpacked)?;
+    let manifest = &read_json(&unpacked.join("manifest.json"))?[0];
+    assert_eq!(manifest["RepoTags"], json!([NAME]));
+    let file = |name: &Value| name.as_str().map(|name| unpacked.join(name)).context("the manifest lacks a file");
+    let described = read_json(&file(&manifest["Config"])?)?;
+    let mut config = Dockerfile::read()?.config()?;
+    for (variable, value) in variables {
+        config["Labels"][format!("org.opencontainers.image.{}", variable.to_lowercase())] = value.into();
+    }
+    assert_eq!(described["config"], config);
+    assert_eq!([&described["os"], &described["architecture"], &described["created"]], ["linux", "amd64", CREATED]);
 
-    let index = json(&unpacked.join("index.json"))?;
-    ensure!(index["manifests"][0]["annotations"]["io.containerd.image.name"] == "docker.io/library/bellwether:test");
-    let manifest = json(&blob(&unpacked, &index["manifests"][0])?)?;
-    let described = json(&blob(&unpacked, &manifest["config"])?)?;
-    let dockerfile = Dockerfile::read()?;
-    let config = &described["config"];
-    ensure!(config["User"] == dockerfile.last("USER")?, "{config}");
-    ensure!(config["Entrypoint"][0] == dockerfile.entrypoint()?, "{config}");
-    ensure!(config["Labels"]["org.opencontainers.image.version"] == "7.8.9", "{config}");
-    ensure!(config["Labels"]["org.opencontainers.image.source"] == source, "{config}");
-
-    let layer = blob(&unpacked, &manifest["layers"][0])?;
-    unpack(&layer, &root)?;
+    assert_eq!(
+        unpack(&file(&manifest["Layers"][0])?, &root)?,
+        [
+            "-rwxr-xr-x 0/0 bellwether",
+            "drwxr-xr-x 0/0 licenses/",
+            "-rw-r--r-- 0/0 licenses/LICENSE",
+            "-rw-r--r-- 0/0 licenses/THIRD-PARTY-LICENSES"
+        ]
+    );
     let difference = Command::new("diff").arg("-r").arg(image()?).arg(&root).output()?;
     ensure!(difference.status.success(), "{difference:?}");
-
-    // Docker before version 25 and Podman read this list.
-    let list = json(&unpacked.join("manifest.json"))?;
-    ensure!(list[0]["RepoTags"][0] == "bellwether:test", "{list}");
-    ensure!(unpacked.join(list[0]["Layers"][0].as_str().context("the list has no layer")?) == layer, "{list}");
     Ok(())
 }
 
 #[test]
-fn the_same_image_gives_the_same_archive() -> Result<()> {
-    let work = TempDir::new()?;
-    let (one, two) = (work.path().join("one.tar"), work.path().join("two.tar"));
-    for archive in [&one, &two] {
-        let output = write_archive(&image()?, archive, &["CREATED=2026-12-19T02:15:47+01:00"])?;
-        ensure!(output.status.success(), "{output:?}");
-    }
-    ensure!(fs::read(one)? == fs::read(two)?);
+fn the_archive_does_not_depend_on_the_umask_or_on_the_time_of_the_build() -> Result<()> {
+    let build = |mode: u32, seconds: u64| -> Result<Vec<u8>> {
+        let (folder, output) = (TempDir::new()?, TempDir::new()?);
+        let program = File::create(folder.path().join("bellwether"))?;
+        program.set_permissions(Permissions::from_mode(mode))?;
+        program.set_modified(UNIX_EPOCH + Duration::from_secs(seconds))?;
+        let archive = output.path().join("a.tar");
+        write_archive(NAME, folder.path(), &archive, &[("CREATED", CREATED)])?;
+        Ok(fs::read(archive)?)
+    };
+    ensure!(build(0o700, 1)? == build(0o775, 2)?);
     Ok(())
 }
 
 #[test]
-fn an_invalid_image_is_refused_and_leaves_no_archive() -> Result<()> {
-    let work = TempDir::new()?;
-    let (empty, archive) = (work.path().join("empty"), work.path().join("a.tar"));
-    fs::create_dir(&empty)?;
-    for (folder, build_args, said) in [
-        (empty, vec![], "is empty"),
-        (image()?, vec!["COLOUR=red"], "COLOUR: the last stage of the Dockerfile has no such ARG"),
-        (image()?, vec!["CREATED=yesterday"], "yesterday"),
+fn an_invalid_image_is_refused_and_leaves_no_file() -> Result<()> {
+    let (empty, output) = (TempDir::new()?, TempDir::new()?);
+    let files = image()?.join("licenses");
+    for (name, folder, created, said) in [
+        (NAME, empty.path(), CREATED, "is empty"),
+        ("localhost:5000/bellwether", &files, CREATED, "is not NAME:TAG"),
+        ("Bellwether:test", &files, CREATED, "could not parse reference"),
+        (NAME, &files, "yesterday", r#"cannot parse "yesterday""#),
     ] {
-        let output = write_archive(&folder, &archive, &build_args)?;
-        let error = String::from_utf8_lossy(&output.stderr);
-        ensure!(!output.status.success() && error.contains(said) && !error.contains("Traceback"), "{error}");
-        ensure!(!archive.exists(), "{said}");
+        let written = write_archive(name, folder, &output.path().join("a.tar"), &[("CREATED", created)]);
+        let error = written.err().with_context(|| format!("no error says: {said}"))?;
+        ensure!(error.to_string().contains(said), "{error}");
+        ensure!(fs::read_dir(output.path())?.count() == 0, "{said}");
     }
     Ok(())
 }

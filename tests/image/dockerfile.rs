@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::{Value, json};
 
 /// The Dockerfile's instructions, one after the other.
 pub struct Dockerfile(Vec<(String, String)>);
@@ -18,10 +19,40 @@ impl Dockerfile {
         Ok(Self(instructions.lines().filter_map(split).collect()))
     }
 
+    /// The instructions from the last `FROM` on.
+    fn final_stage(&self) -> Result<&[(String, String)]> {
+        let begin = self.0.iter().rposition(|(word, _)| word == "FROM").context("the Dockerfile has no FROM")?;
+        Ok(&self.0[begin..])
+    }
+
+    /// The settings of the final stage, as an image's configuration names them. Build arguments are not expanded.
+    pub fn config(&self) -> Result<Value> {
+        for (word, _) in self.final_stage()? {
+            let compared = ["USER", "EXPOSE", "STOPSIGNAL", "ENV", "ENTRYPOINT", "CMD", "LABEL"];
+            if !compared.contains(&&**word) && !["FROM", "COPY", "ARG"].contains(&&**word) {
+                bail!("the final stage has {word}: add it to packaging/image.json, and to this function");
+            }
+        }
+        let mut labels = json!({});
+        for label in format!("{} ", self.last("LABEL")?).split_terminator("\" ") {
+            let (name, value) = label.split_once("=\"").with_context(|| format!("{label} is not NAME=\"VALUE\""))?;
+            labels[name.trim()] = value.into();
+        }
+        let ports = self.last("EXPOSE")?.split_whitespace().map(|port| (format!("{port}/tcp"), json!({})));
+        Ok(json!({
+            "User": self.last("USER")?,
+            "ExposedPorts": ports.collect::<Value>(),
+            "StopSignal": self.last("STOPSIGNAL")?,
+            "Env": self.last("ENV")?.split_whitespace().collect::<Value>(),
+            "Entrypoint": [self.entrypoint()?],
+            "Cmd": self.last("CMD")?.parse::<Value>()?,
+            "Labels": labels,
+        }))
+    }
+
     /// The arguments of an instruction that occurs once in the final stage.
     pub fn last(&self, word: &str) -> Result<&str> {
-        let begin = self.0.iter().rposition(|(word, _)| word == "FROM").context("the Dockerfile has no FROM")?;
-        let mut found = self.0[begin..].iter().filter(|(found, _)| found == word).map(|(_, rest)| rest.as_str());
+        let mut found = self.final_stage()?.iter().filter(|(found, _)| found == word).map(|(_, rest)| rest.as_str());
         let one = found.next().with_context(|| format!("the final stage has no {word}"))?;
         ensure!(found.next().is_none(), "the final stage has more than one {word}");
         Ok(one)
@@ -53,7 +84,7 @@ pub fn repository() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The folder with the contents of the image: `BELLWETHER_IMAGE`, or else the folder that scripts/image-stages.sh
+/// The folder with the contents of the image: `BELLWETHER_IMAGE`, or else the folder that scripts/image-files.sh
 /// writes.
 pub fn image() -> Result<PathBuf> {
     let architecture = match std::env::consts::ARCH {
@@ -69,6 +100,18 @@ pub fn image() -> Result<PathBuf> {
 
 mod slow {
     use super::*;
+
+    #[test]
+    fn docker_and_crane_get_the_same_files_and_settings() -> Result<()> {
+        let dockerfile = Dockerfile::read()?;
+        let for_crane: Value = fs::read_to_string(repository().join("packaging/image.json"))?.parse()?;
+        assert_eq!(dockerfile.config()?, for_crane, "the Dockerfile and packaging/image.json differ");
+        ensure!(
+            dockerfile.last("FROM")? == "scratch" && dockerfile.last("COPY")? == "--from=builder /image/ /",
+            "all files of the image must come from scripts/image-files.sh"
+        );
+        Ok(())
+    }
 
     #[test]
     fn the_label_s_version_and_the_compiler_s_are_those_of_the_manifest() -> Result<()> {

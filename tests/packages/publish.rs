@@ -50,8 +50,8 @@ fn built_for(architecture: &str) -> Result<TempDir> {
     fs::write(contents.path().join("bellwether"), "another program")?;
     fs::write(folder.path().join(NPM_TARBALL), "compressed in another way")?;
     let archive = folder.path().join(format!("bellwether-{VERSION}-image-{architecture}.tar"));
-    let flags = ["--tag", "bellwether:test", "--architecture", architecture].map(Path::new);
-    run(&format!("{ROOT}/scripts/image-archive.py"), flags.into_iter().chain([contents.path(), &archive]))?;
+    let arguments = [Path::new("bellwether:test"), Path::new(architecture), contents.path(), &archive];
+    run(&format!("{ROOT}/scripts/image-archive.sh"), arguments)?;
     run("sh", ["-c", "cd \"$1\" && sha256sum -- * >SHA256SUMS", "sh", &folder.path().to_string_lossy()])?;
     Ok(folder)
 }
