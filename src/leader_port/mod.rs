@@ -7,6 +7,7 @@
 //! The port has its own thread. So no amount of traffic delays a renewal or an answer of the local API.
 
 mod accept;
+mod acceptances;
 mod buffers;
 mod config;
 mod cuts;

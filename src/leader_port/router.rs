@@ -9,14 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::LeaderPortConfig;
+use super::acceptances::Acceptances;
 use super::buffers::{Buffer, Buffers, Side};
 use super::cuts::Cuts;
 use super::dial::Dialer;
-use super::http::{Acceptances, Links};
 use super::route::{HANDOVER_TIMEOUT, Obstacle, Route, WAIT_TIMEOUT, may_stay, route};
 use super::slots::Slots;
 use super::socket::{Socket, set_reset_on_close};
@@ -56,7 +57,8 @@ pub(super) struct Router {
     pub(super) buffers: Rc<Buffers>,
     pub(super) slots: Rc<Slots>,
     pub(super) acceptances: Acceptances,
-    pub(super) links: Links,
+    /// Each HTTP/2 connection to a next hop has a task, which outlives its client until the last upload is sent.
+    pub(super) link_tasks: RefCell<JoinSet<()>>,
     pub(super) metrics: PortMetrics,
     phase: Cell<Phase>,
     cuts: Rc<Cuts>,
@@ -103,7 +105,7 @@ impl Router {
             cuts: Cuts::new(views.clone(), config.protocol, metrics.cut_counter()),
             phase: Cell::new(Phase::Open),
             acceptances: Acceptances::default(),
-            links: Links::default(),
+            link_tasks: RefCell::default(),
             config,
             metrics,
             shared,

@@ -4,7 +4,6 @@
 //! The port uses httparse and h2, the crates below hyper. hyper itself changes what it passes on: it drops most trailers
 //! of HTTP/1 and interim answers, and it discards a head if the body fails at once.
 
-mod acceptances;
 mod answers;
 mod forward;
 mod headers;
@@ -19,8 +18,6 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-pub(super) use self::acceptances::Acceptances;
-pub(super) use self::http_2::Links;
 use self::wire::Wire;
 use super::router::Router;
 use super::slots::Slot;

@@ -1,7 +1,7 @@
 //! A connection of HTTP/2 to the next hop. No other client's requests use it: some applications authenticate a
 //! connection, not a request.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::ops::Deref;
 use std::rc::Rc;
@@ -14,7 +14,6 @@ use h2::client::{ResponseFuture, SendRequest};
 use hyper::header::HeaderValue;
 use hyper::{Request, Version};
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::frames::{Frames, Pace};
@@ -35,10 +34,6 @@ use crate::time::Instant;
 
 /// How long the first upload of a link waits for its server's settings. Most send them at once.
 const SETTINGS_TIMEOUT: Duration = Duration::from_millis(50);
-
-/// The tasks of all links. One goes on after its client, until it has sent the end of its last upload.
-#[derive(Default)]
-pub struct Links(RefCell<JoinSet<()>>);
 
 pub(super) struct Link {
     pub(super) route: Route,
@@ -85,7 +80,7 @@ impl Link {
         let (sender, mut connection) = handshake.await.map_err(|error| router.failure_of(route, &error.to_string()))?;
         let (dropped, is_dropped) = oneshot::channel();
         let (paced, used, slots) = (Rc::clone(&pace), Rc::clone(&traffic), Rc::clone(&router.slots));
-        let mut tasks = router.links.0.borrow_mut();
+        let mut tasks = router.link_tasks.borrow_mut();
         while tasks.try_join_next().is_some() {}
         tasks.spawn_local(async move {
             let run = poll_fn(move |context| {

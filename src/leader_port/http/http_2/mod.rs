@@ -22,7 +22,6 @@ use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 
 use self::frames::{Frames, Pace};
 use self::heads::limit_for_h2;
-pub use self::link::Links;
 use self::link::{Link, Seat};
 use super::headers::RELAYED_HEAD_BYTES_MAX;
 use super::wire::{LINGER_TIMEOUT, Wire};

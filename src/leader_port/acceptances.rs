@@ -5,14 +5,14 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
+use super::route::WAIT_TIMEOUT;
 use crate::api::ReleaseHold;
 use crate::clock;
 use crate::election::Lead;
-use crate::leader_port::route::WAIT_TIMEOUT;
 use crate::time::Instant;
 
 #[derive(Default)]
-pub struct Acceptances(RefCell<VecDeque<(Instant, Lead, ReleaseHold)>>);
+pub(super) struct Acceptances(RefCell<VecDeque<(Instant, Lead, ReleaseHold)>>);
 
 impl Acceptances {
     /// Each of the other sidecar's requests has a slot here, so more than `limit` are never used.
@@ -30,7 +30,7 @@ impl Acceptances {
     }
 
     /// It never completes.
-    pub(in crate::leader_port) async fn expire(&self) {
+    pub(super) async fn expire(&self) {
         loop {
             tokio::time::sleep(WAIT_TIMEOUT).await;
             let now = clock::now().boot;
