@@ -1,66 +1,14 @@
 //! What the port answers itself, and what it logs and counts then.
 
+use bellwether_framing::headers::{
+    ANSWER_HEAD_BYTES_MAX, ANSWER_HEADERS_MAX, HEAD_BYTES_MAX, HEADERS_MAX, HTTP_2_HEADERS_MAX, Step,
+};
+use bellwether_framing::own::{Flaw, Own};
 use hyper::StatusCode;
 
-use super::headers::{
-    ANSWER_HEAD_BYTES_MAX, ANSWER_HEADERS_MAX, HEAD_BYTES_MAX, HEADERS_MAX, HTTP_2_HEADERS_MAX, STEP, Step,
-};
 use crate::leader_port::route::{Obstacle, Peer, Route};
 use crate::leader_port::router::Router;
 use crate::telemetry::metrics::RequestResult;
-
-/// An answer of the port. Its text goes to any client, so only the log names the cause.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Own {
-    Refused(StatusCode),
-    Unavailable,
-    Unanswered,
-    Step(Step),
-}
-
-impl Own {
-    pub(super) const fn status(self) -> StatusCode {
-        match self {
-            Self::Refused(status) => status,
-            Self::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Unanswered => StatusCode::BAD_GATEWAY,
-            Self::Step(Step::Accept) => StatusCode::NO_CONTENT,
-            // The proxy of a service mesh would send a request again by itself after 503.
-            Self::Step(_) => StatusCode::MISDIRECTED_REQUEST,
-        }
-    }
-
-    pub(super) fn headers(self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let plain = Some(("content-type", "text/plain"));
-        let headers = match self {
-            Self::Refused(_) | Self::Unanswered => [plain, None],
-            Self::Unavailable => [plain, Some(("retry-after", "1"))],
-            Self::Step(step) => [Some((STEP, step.into())), None],
-        };
-        headers.into_iter().flatten()
-    }
-
-    pub(super) const fn text(self) -> &'static str {
-        match self {
-            Self::Refused(_) => "The leader port does not take this request.\n",
-            Self::Unavailable => "The request was not passed on to the leader. It can be sent again.\n",
-            Self::Unanswered => {
-                "The request was passed on to the leader, but got no answer. It may have had an effect.\n"
-            }
-            Self::Step(_) => "",
-        }
-    }
-}
-
-/// What is wrong with a client's request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Flaw {
-    Malformed,
-    LargeHead,
-    SlowHead,
-    BrokenBody,
-    Connect,
-}
 
 /// Why a request that was passed on has got no answer, or only a part of one.
 pub(super) enum Loss {

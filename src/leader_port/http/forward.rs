@@ -1,10 +1,11 @@
 //! Routes one request of either version. It waits for a next hop, and goes elsewhere only as long as no application can
 //! have seen it. The one exception is [`Failure::Stale`].
 
+use bellwether_framing::headers::{Relayed, Step};
+use bellwether_framing::own::{Flaw, Own};
 use tokio::time::timeout;
 
-use super::answers::{Flaw, Loss, Own, refusal, refused, unanswered, unavailable};
-use super::headers::{Relayed, Step};
+use super::answers::{Loss, refusal, refused, unanswered, unavailable};
 use crate::api::ReleaseHold;
 use crate::clock;
 use crate::election::Lead;

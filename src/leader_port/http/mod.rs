@@ -6,10 +6,10 @@
 
 mod answers;
 mod forward;
-mod headers;
 mod http_1;
 mod http_2;
 mod kept;
+mod term_headers;
 mod wire;
 
 use std::net::IpAddr;

@@ -1,14 +1,14 @@
 //! A socket with the bytes that it has received and the bytes that it has to send, and the ways in which it ends.
 
-use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
-use std::ops::Deref;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt as _, AsyncWrite as _};
+use bellwether_framing::http_2::frames::Transport;
+use bellwether_framing::queue::Queue;
+use tokio::io::{AsyncReadExt as _, AsyncWrite};
 use tokio::time::timeout;
 
 use crate::leader_port::socket::{Socket, acknowledged, end_writing, set_reset_on_close};
@@ -19,60 +19,6 @@ pub(super) const LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time between the last bytes and a reset. Some systems discard what is unread when a reset arrives.
 const RESET_PAUSE: Duration = Duration::from_millis(100);
-/// A request needs a buffer only while it is copied, so a few serve all connections.
-const SPARE_BUFFERS_MAX: usize = 8;
-
-thread_local! {
-    static SPARE: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
-}
-
-/// Bytes in order. It has memory only while it is not empty.
-#[derive(Default)]
-pub(super) struct Queue {
-    bytes: Vec<u8>,
-    start: usize,
-}
-
-impl Queue {
-    /// Add bytes to the result.
-    pub(super) fn back(&mut self) -> &mut Vec<u8> {
-        if self.bytes.capacity() == 0 {
-            self.bytes = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
-        }
-        self.bytes.drain(..std::mem::take(&mut self.start));
-        &mut self.bytes
-    }
-
-    pub(super) fn consume(&mut self, length: usize) {
-        self.start += length;
-        if self.is_empty() && self.bytes.capacity() > 0 {
-            let Self { mut bytes, .. } = std::mem::take(self);
-            bytes.clear();
-            SPARE.with_borrow_mut(|spare| spare.extend((spare.len() < SPARE_BUFFERS_MAX).then_some(bytes)));
-        }
-    }
-
-    pub(super) fn clear(&mut self) {
-        self.consume(self.len());
-    }
-
-    /// Call this before a wait, so that a few bytes do not hold a large buffer.
-    fn shrink(&mut self) {
-        if self.bytes.capacity() > 2 * self.len() {
-            let bytes = self.to_vec();
-            self.clear();
-            self.bytes = bytes;
-        }
-    }
-}
-
-impl Deref for Queue {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        &self.bytes[self.start..]
-    }
-}
 
 pub(super) struct Wire {
     pub(super) socket: Socket,
@@ -169,5 +115,19 @@ impl Wire {
     pub(super) fn into_socket(mut self) -> Socket {
         self.socket.unread(&self.input);
         self.socket
+    }
+}
+
+impl Transport for Wire {
+    fn input(&mut self) -> &mut Queue {
+        &mut self.input
+    }
+
+    fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        Self::poll_fill(self, context)
+    }
+
+    fn writer(&mut self) -> Pin<&mut impl AsyncWrite> {
+        Pin::new(&mut self.socket)
     }
 }

@@ -3,17 +3,18 @@
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 
+use bellwether_framing::headers::Step;
+use bellwether_framing::http_1::answer::{Answer, Head, write_own};
+use bellwether_framing::http_1::request::{Early, Method, Request, Terms};
+use bellwether_framing::own::Own;
 use tokio::time::timeout;
 
-use super::answer::{Answer, Head, write_own};
 use super::hop::{self, Hop};
 use super::passage::{Stop, convert, poll_pass};
-use super::request::{Early, Method, Request, Terms};
 use super::{End, skip_empty_lines};
 use crate::leader_port::http::UPLOAD_TIMEOUT;
-use crate::leader_port::http::answers::{Loss, Own, warn_of};
+use crate::leader_port::http::answers::{Loss, warn_of};
 use crate::leader_port::http::forward::{Exchange, Failure, forward};
-use crate::leader_port::http::headers::Step;
 use crate::leader_port::http::kept::Kept;
 use crate::leader_port::http::wire::Wire;
 use crate::leader_port::route::{Obstacle, Route};

@@ -1,14 +1,16 @@
 //! A connection of HTTP/1 to the next hop. No other client's requests use it: some applications authenticate a
 //! connection, not a request.
 
-use super::answer::Head;
-use super::fields::write_header;
-use super::request::Terms;
+use bellwether_framing::headers::{STEP, Step};
+use bellwether_framing::http_1::answer::Head;
+use bellwether_framing::http_1::fields::write_header;
+use bellwether_framing::http_1::request::Terms;
+
 use crate::clock;
 use crate::leader_port::buffers::Side;
 use crate::leader_port::http::IDLE_MAX;
 use crate::leader_port::http::answers::Loss;
-use crate::leader_port::http::headers::{STEP, Step, for_next_hop};
+use crate::leader_port::http::term_headers::for_next_hop;
 use crate::leader_port::http::wire::Wire;
 use crate::leader_port::route::{Obstacle, Route};
 use crate::leader_port::router::Router;

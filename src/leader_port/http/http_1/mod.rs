@@ -1,26 +1,23 @@
 //! A client's connection of HTTP/1, from one request to the next.
 
-mod answer;
-mod body;
 mod exchange;
-mod fields;
 mod hop;
 mod passage;
-mod request;
 
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Poll, ready};
 
+use bellwether_framing::http_1::answer::write_own;
+use bellwether_framing::http_1::request::{Request, Terms};
+use bellwether_framing::own::Flaw;
 use tokio::io::Interest;
 use tokio::time::{sleep, timeout};
 
-use self::answer::write_own;
 use self::exchange::Http1Exchange;
 use self::hop::Hop;
-use self::request::{Request, Terms};
-use super::answers::{Flaw, refused};
+use super::answers::refused;
 use super::wire::{LINGER_TIMEOUT, Wire};
 use super::{GIVE_WAY_AFTER, HEAD_TIMEOUT, IDLE_MAX, give_way};
 use crate::leader_port::relay::relay;

@@ -2,7 +2,8 @@
 
 use std::task::{Context, Poll, ready};
 
-use super::body::{Body, Broken};
+use bellwether_framing::http_1::body::{Body, Broken};
+
 use crate::leader_port::http::kept::Kept;
 use crate::leader_port::http::wire::Wire;
 

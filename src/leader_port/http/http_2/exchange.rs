@@ -5,6 +5,10 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
+use bellwether_framing::headers::{ANSWER_HEAD_BYTES_MAX, HEAD_BYTES_MAX, HTTP_2_HEADERS_MAX, Step};
+use bellwether_framing::http_2::frames::Pace;
+use bellwether_framing::http_2::heads::{Head, is_too_large, remove_own, size_of_map, steps_of, too_large};
+use bellwether_framing::own::Flaw;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use h2::client::ResponseFuture;
@@ -14,12 +18,9 @@ use hyper::{Method, Response};
 
 use super::Connection;
 use super::flow::{Flow, NotTaken};
-use super::frames::Pace;
-use super::heads::{Head, is_too_large, remove_own, size_of_map, steps_of, too_large};
 use super::link::Seat;
-use crate::leader_port::http::answers::{Flaw, Loss, refused};
+use crate::leader_port::http::answers::{Loss, refused};
 use crate::leader_port::http::forward::{Exchange, Failure};
-use crate::leader_port::http::headers::{ANSWER_HEAD_BYTES_MAX, HEAD_BYTES_MAX, HTTP_2_HEADERS_MAX, Step};
 use crate::leader_port::http::kept::Kept;
 use crate::leader_port::route::{Obstacle, Route};
 use crate::leader_port::router::Router;

@@ -4,15 +4,15 @@
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
+use bellwether_framing::headers::HTTP_2_HEADERS_MAX;
+use bellwether_framing::http_2::frames::Pace;
+use bellwether_framing::http_2::heads::{Packed, size_of_map, surely_too_large, too_large};
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use h2::{RecvStream, SendStream};
 use hyper::HeaderMap;
 
-use super::frames::Pace;
-use super::heads::{Packed, size_of_map, surely_too_large, too_large};
-use crate::leader_port::http::headers::HTTP_2_HEADERS_MAX;
 use crate::leader_port::http::kept::Kept;
 
 /// The receiver has reset the stream, or its connection has ended.

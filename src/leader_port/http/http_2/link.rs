@@ -7,6 +7,9 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 
+use bellwether_framing::headers::{ANSWER_HEAD_BYTES_MAX, STEP, Step};
+use bellwether_framing::http_2::frames::{Frames, Pace};
+use bellwether_framing::http_2::heads::{is_too_large, limit_for_h2};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use h2::SendStream;
@@ -16,14 +19,12 @@ use hyper::{Request, Version};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::frames::{Frames, Pace};
-use super::heads::{is_too_large, limit_for_h2};
 use super::{CHECK_INTERVAL, CONNECTION_WINDOW_BYTES, SEND_BUFFER_BYTES, STREAM_WINDOW_BYTES};
 use crate::clock;
 use crate::leader_port::buffers::Side;
 use crate::leader_port::http::answers::Loss;
 use crate::leader_port::http::forward::Failure;
-use crate::leader_port::http::headers::{ANSWER_HEAD_BYTES_MAX, STEP, Step, for_next_hop};
+use crate::leader_port::http::term_headers::for_next_hop;
 use crate::leader_port::http::wire::{LINGER_TIMEOUT, Wire};
 use crate::leader_port::http::{IDLE_MAX, UPLOAD_TIMEOUT};
 use crate::leader_port::route::{Obstacle, Route};

@@ -2,8 +2,6 @@
 
 mod exchange;
 mod flow;
-mod frames;
-mod heads;
 mod link;
 mod stream;
 
@@ -12,6 +10,9 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bellwether_framing::headers::RELAYED_HEAD_BYTES_MAX;
+use bellwether_framing::http_2::frames::{Frames, Pace};
+use bellwether_framing::http_2::heads::limit_for_h2;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
@@ -20,10 +21,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 
-use self::frames::{Frames, Pace};
-use self::heads::limit_for_h2;
 use self::link::{Link, Seat};
-use super::headers::RELAYED_HEAD_BYTES_MAX;
 use super::wire::{LINGER_TIMEOUT, Wire};
 use super::{GIVE_WAY_AFTER, HEAD_TIMEOUT, UPLOAD_TIMEOUT, give_way};
 use crate::leader_port::route::{Obstacle, Route};
@@ -87,7 +85,7 @@ impl Connection {
 }
 
 struct Server {
-    h2: h2::server::Connection<Frames, Bytes>,
+    h2: h2::server::Connection<Frames<Wire>, Bytes>,
     connection: Rc<Connection>,
     streams: JoinSet<()>,
     checks: Interval,

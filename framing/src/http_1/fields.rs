@@ -1,10 +1,10 @@
-//! What the headers of a message of HTTP/1 say about its end and its connection, and which of them are passed on. No IO.
+//! What the headers of a message of HTTP/1 say about its end and its connection, and which of them are passed on.
 
 use std::io::Write as _;
 
 use httparse::Header;
 
-use crate::leader_port::http::headers::{FORWARDED_FOR, is_own};
+use crate::headers::{FORWARDED_FOR, is_own};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Name {
@@ -125,7 +125,8 @@ pub(super) fn words(value: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
     value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii)
 }
 
-pub(super) fn write_header(output: &mut Vec<u8>, name: &str, value: &[u8]) {
+/// Appends one header line to `output`.
+pub fn write_header(output: &mut Vec<u8>, name: &str, value: &[u8]) {
     output.extend_from_slice(name.as_bytes());
     output.extend_from_slice(b": ");
     if value.contains(&b'\n') {

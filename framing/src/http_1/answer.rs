@@ -1,4 +1,4 @@
-//! Reads the head of an answer of HTTP/1, and writes it for the client. No IO.
+//! Reads the head of an answer of HTTP/1, and writes it for the client.
 
 use std::io::Write as _;
 use std::mem::MaybeUninit;
@@ -8,36 +8,47 @@ use httparse::{ParserConfig, Status};
 use super::body::Body;
 use super::fields::{Fields, Framing, Name, write_header};
 use super::request::{Early, Method, Terms};
-use crate::leader_port::http::answers::Own;
-use crate::leader_port::http::headers::{ANSWER_HEAD_BYTES_MAX, ANSWER_HEADERS_MAX, STEP, Step};
+use crate::headers::{ANSWER_HEAD_BYTES_MAX, ANSWER_HEADERS_MAX, STEP, Step};
+use crate::own::Own;
 
 /// A word of `Connection`, beside `close`: the application reads the rest of the upload. A standby must still get `close`,
 /// or it would reset the connection as idle, and discard the end of the upload.
 const READS_ON: &str = "bellwether-reads-on";
 
-pub(super) enum Head {
+/// What the head of a response means for the port.
+pub enum Head {
     /// Another head follows.
     Interim,
-    /// It is a sidecar's own, and not for the client.
+    /// The leader's sidecar has made this response itself, and the client does not get it.
     Step {
+        /// What that sidecar says about the request.
         step: Step,
+        /// The connection to that sidecar takes another request.
         is_reusable: bool,
     },
+    /// The head belongs to the response that ends the request.
     Final(Answer),
 }
 
-pub(super) struct Answer {
-    pub(super) status: u16,
-    pub(super) body: Body,
+/// A final response whose head has been written for the client.
+pub struct Answer {
+    /// The status code.
+    pub status: u16,
+    /// The body, which follows in the input.
+    pub body: Body,
     /// The next hop takes another request.
-    pub(super) is_reusable: bool,
-    /// The client's connection ends after it.
-    pub(super) is_last: bool,
+    pub is_reusable: bool,
+    /// The client's connection ends after this response.
+    pub is_last: bool,
 }
 
 impl Head {
-    /// Writes it to `output`, and returns it with its length. `None`: it is not complete.
-    pub(super) fn read(
+    /// Writes the head at the start of `input` to `output`. Returns the head and its length in `input`, or `None` if it
+    /// is not complete.
+    ///
+    /// # Errors
+    /// If the head is invalid or too large. The text is for the log.
+    pub fn read(
         input: &[u8],
         terms: Terms,
         is_of_sidecar: bool,
@@ -102,7 +113,8 @@ impl Head {
     }
 }
 
-pub(super) fn write_own(output: &mut Vec<u8>, terms: Terms, own: Own) {
+/// Writes a whole response of the port itself.
+pub fn write_own(output: &mut Vec<u8>, terms: Terms, own: Own) {
     let (status, text) = (own.status(), own.text());
     write_status(output, terms, status.as_u16(), status.canonical_reason().unwrap_or_default());
     for (name, value) in own.headers() {
@@ -117,7 +129,7 @@ pub(super) fn write_own(output: &mut Vec<u8>, terms: Terms, own: Own) {
     }
 }
 
-/// It has the client's version. Otherwise an application with HTTP/1.0 would end the client's connection.
+/// The status line has the client's version. Otherwise an application with HTTP/1.0 would end the client's connection.
 fn write_status(output: &mut Vec<u8>, terms: Terms, status: u16, reason: &str) {
     output.extend_from_slice(if terms.is_http_10 { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
     output.extend([100, 10, 1].map(|place| b'0' + (status / place % 10) as u8));

@@ -12,9 +12,9 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
 
-use crate::leader_port::http::wire::Wire;
+use crate::queue::Queue;
 
-/// Their queue takes about as much memory as the socket's buffer.
+/// So many frames take about as much memory in h2's queue as the socket's buffer does.
 const FRAMES_PER_TURN: u8 = 32;
 const FRAME_HEAD_BYTES: usize = 9;
 /// What a client sends before its first frame.
@@ -25,9 +25,19 @@ const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const CONTINUATION: u8 = 9;
 
+/// The connection that carries the frames.
+pub trait Transport: Unpin {
+    /// Returns the bytes that have arrived and are not consumed yet.
+    fn input(&mut self) -> &mut Queue;
+    /// Reads more bytes into the input, and returns their number, which is 0 at the end of the connection.
+    fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>>;
+    /// Returns the sending side of the connection.
+    fn writer(&mut self) -> Pin<&mut impl AsyncWrite>;
+}
+
 /// What a connection shares with its streams.
 #[derive(Default)]
-pub(super) struct Pace {
+pub struct Pace {
     frames_left: Cell<u8>,
     /// h2 has bytes that the kernel has not taken.
     is_behind: Cell<bool>,
@@ -41,40 +51,45 @@ pub(super) struct Pace {
 
 impl Pace {
     /// Call this each time the connection's task runs.
-    pub(super) fn begin_turn(&self) {
+    pub fn begin_turn(&self) {
         self.frames_left.set(FRAMES_PER_TURN);
     }
 
-    pub(super) fn is_behind(&self) -> bool {
+    /// Whether h2 has bytes that the kernel has not taken yet.
+    pub fn is_behind(&self) -> bool {
         self.is_behind.get() && !self.is_closed()
     }
 
-    pub(super) fn has_settings(&self) -> bool {
+    /// Whether the peer's first frame, which states its limit of streams, has arrived.
+    pub fn has_settings(&self) -> bool {
         self.has_settings.get()
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    /// Whether h2 has dropped the connection.
+    pub fn is_closed(&self) -> bool {
         self.is_closed.get()
     }
 
     /// The size of the frames of this stream's last head or trailers. It is 0 if they have fitted into one.
-    pub(super) fn large_block_of(&self, stream: u32) -> usize {
+    pub fn large_block_of(&self, stream: u32) -> usize {
         Some(self.large_block.get()).filter(|(id, _)| *id == stream).map_or(0, |(_, bytes)| bytes)
     }
 
-    pub(super) async fn caught_up(&self) {
+    /// Waits until the kernel has taken all that h2 has tried to write.
+    pub async fn caught_up(&self) {
         while self.is_behind() {
             self.changed.notified().await;
         }
     }
 
     /// Waits until the kernel has the frames that the caller has added. h2 discards them when it resets their stream.
-    pub(super) async fn written(&self) {
+    pub async fn written(&self) {
         tokio::task::yield_now().await;
         self.caught_up().await;
     }
 
-    pub(super) async fn settings(&self) {
+    /// Waits until the peer's settings have arrived or the connection has ended.
+    pub async fn settings(&self) {
         while !self.has_settings() && !self.is_closed() {
             self.changed.notified().await;
         }
@@ -87,26 +102,29 @@ impl Pace {
     }
 }
 
-pub(super) struct Frames {
-    wire: Wire,
+/// The stream of bytes that h2 reads and writes in place of the socket.
+pub struct Frames<T> {
+    wire: T,
     pace: Rc<Pace>,
-    /// That of the current frame.
+    /// The type of the current frame.
     kind: u8,
     /// The bytes before the next frame.
     rest: usize,
     /// The size of the last head or trailers so far.
     block_bytes: usize,
-    /// The frames since the last flush that were read while it was behind. `None`: it leads to a server. If both sides
-    /// stopped to read, they could wait for each other.
+    /// The number of frames read since the last flush while writing was blocked. A connection to a server does not
+    /// count them: if both sides stopped reading, they could wait for each other.
     read_while_behind: Option<usize>,
 }
 
-impl Frames {
-    pub(super) const fn of_client(wire: Wire, pace: Rc<Pace>) -> Self {
+impl<T: Transport> Frames<T> {
+    /// Wraps a connection from a client, which begins with the preface.
+    pub const fn of_client(wire: T, pace: Rc<Pace>) -> Self {
         Self { wire, pace, kind: DATA, rest: PREFACE_BYTES, block_bytes: 0, read_while_behind: Some(0) }
     }
 
-    pub(super) const fn of_server(wire: Wire, pace: Rc<Pace>) -> Self {
+    /// Wraps a connection to the next hop.
+    pub const fn of_server(wire: T, pace: Rc<Pace>) -> Self {
         Self { wire, pace, kind: DATA, rest: 0, block_bytes: 0, read_while_behind: None }
     }
 
@@ -115,7 +133,7 @@ impl Frames {
         (self.kind, self.rest) = (kind, FRAME_HEAD_BYTES + length);
         self.pace.frames_left.update(|frames| frames - 1);
         self.read_while_behind = self.read_while_behind.map(|frames| frames + usize::from(self.pace.is_behind()));
-        // Its first bit is reserved.
+        // The first bit of a stream identifier is reserved.
         let stream = u32::from_be_bytes(stream) << 1 >> 1;
         if kind == HEADERS {
             self.block_bytes = length;
@@ -127,19 +145,19 @@ impl Frames {
     }
 }
 
-impl Drop for Frames {
+impl<T> Drop for Frames<T> {
     fn drop(&mut self) {
         self.pace.change(&self.pace.is_closed, true);
     }
 }
 
-impl AsyncRead for Frames {
+impl<T: Transport> AsyncRead for Frames<T> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        while this.rest == 0 || this.wire.input.is_empty() {
-            match this.wire.input.first_chunk::<FRAME_HEAD_BYTES>().copied().filter(|_| this.rest == 0) {
+        while this.rest == 0 || this.wire.input().is_empty() {
+            match this.wire.input().first_chunk::<FRAME_HEAD_BYTES>().copied().filter(|_| this.rest == 0) {
                 // It has neither data nor flags. h2 would end the connection after a hundred.
-                Some([0, 0, 0, DATA, 0, ..]) => this.wire.input.consume(FRAME_HEAD_BYTES),
+                Some([0, 0, 0, DATA, 0, ..]) => this.wire.input().consume(FRAME_HEAD_BYTES),
                 Some(_) if this.read_while_behind >= Some(FRAMES_WHILE_BEHIND_MAX) => return Poll::Pending,
                 Some(_) if this.pace.frames_left.get() == 0 => {
                     context.waker().wake_by_ref();
@@ -152,14 +170,14 @@ impl AsyncRead for Frames {
             }
         }
         let Self { wire, pace, kind, rest, .. } = this;
-        let length = into.remaining().min(*rest).min(wire.input.len());
-        into.put_slice(&wire.input[..length]);
-        wire.input.consume(length);
+        let length = into.remaining().min(*rest).min(wire.input().len());
+        into.put_slice(&wire.input()[..length]);
+        wire.input().consume(length);
         *rest -= length;
         if *rest == 0 {
             pace.change(&pace.has_settings, true);
             if *kind == CONTINUATION {
-                // Its stream must see `large_block` before another replaces it.
+                // The frame's stream must see `large_block` before the next block replaces it.
                 pace.frames_left.set(0);
             }
         }
@@ -167,7 +185,7 @@ impl AsyncRead for Frames {
     }
 }
 
-impl AsyncWrite for Frames {
+impl<T: Transport> AsyncWrite for Frames<T> {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
@@ -177,7 +195,7 @@ impl AsyncWrite for Frames {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        match Pin::new(&mut self.wire.socket).poll_write_vectored(context, parts) {
+        match self.wire.writer().poll_write_vectored(context, parts) {
             Poll::Pending => {
                 self.pace.is_behind.set(true);
                 Poll::Pending
@@ -199,10 +217,10 @@ impl AsyncWrite for Frames {
         if self.read_while_behind.as_mut().map(std::mem::take) >= Some(FRAMES_WHILE_BEHIND_MAX) {
             context.waker().wake_by_ref();
         }
-        Pin::new(&mut self.wire.socket).poll_flush(context)
+        self.wire.writer().poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.wire.socket).poll_shutdown(context)
+        self.wire.writer().poll_shutdown(context)
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the head of a request of HTTP/1, and writes it for the next hop. No IO.
+//! Reads the head of a request of HTTP/1, and writes it for the next hop.
 
 use std::mem::MaybeUninit;
 
@@ -6,57 +6,74 @@ use httparse::Status;
 
 use super::body::Body;
 use super::fields::{Fields, Framing, Name, words, write_header};
-use crate::leader_port::http::answers::Flaw;
-use crate::leader_port::http::headers::{
+use crate::headers::{
     ASK_PATH, ELECTION, FORWARDED_FOR, HEAD_BYTES_MAX, HEADERS_MAX, RELAYED_HEAD_BYTES_MAX, Relayed, STEP, Step, size,
     write_forwarded_for,
 };
+use crate::own::Flaw;
 
 /// With room for what a standby adds.
 const RELAYED_HEADERS_MAX: usize = HEADERS_MAX + 8;
 /// What the port adds to most heads fits into this.
 const ADDED_BYTES: usize = 96;
 
+/// The methods that the port tells apart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Method {
+pub enum Method {
+    /// The request may be repeated if it has no body.
     Get,
+    /// The request may be repeated like a GET, and its response has no body.
     Head,
+    /// The request may have an effect.
     #[default]
     Other,
 }
 
 /// Who gets an answer that comes before the end of its upload, if the connection can go on after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Early {
+pub enum Early {
+    /// The request came directly from a client.
     ForClient,
+    /// The request came from a standby.
     ForSidecar,
 }
 
 /// What the answer to a request depends on.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Terms {
-    pub(super) method: Method,
-    pub(super) is_http_10: bool,
-    pub(super) offers_upgrade: bool,
+pub struct Terms {
+    /// The method decides whether the response can have a body.
+    pub method: Method,
+    /// The client speaks HTTP/1.0, and so cannot read chunks or interim responses.
+    pub is_http_10: bool,
+    /// The response may switch to another protocol.
+    pub offers_upgrade: bool,
     /// The connection ends after the answer.
-    pub(super) is_last: bool,
-    pub(super) early: Option<Early>,
+    pub is_last: bool,
+    /// This is set while the upload has not ended.
+    pub early: Option<Early>,
 }
 
+/// A request whose head the port has accepted.
 #[derive(Debug)]
-pub(super) struct Request {
+pub struct Request {
     /// The head for any next hop, without its empty line. It is always HTTP/1.1, whose answers show their end.
-    pub(super) text: Vec<u8>,
-    pub(super) terms: Terms,
-    pub(super) relayed: Option<Relayed>,
-    /// `None`: it comes in chunks.
-    pub(super) length: Option<u64>,
-    pub(super) body: Body,
+    pub text: Vec<u8>,
+    /// What the response must respect.
+    pub terms: Terms,
+    /// This is set if another sidecar has forwarded the request.
+    pub relayed: Option<Relayed>,
+    /// The length of the body, or `None` if the body is chunked.
+    pub length: Option<u64>,
+    /// The body, which follows in the input.
+    pub body: Body,
 }
 
 impl Request {
-    /// Returns it with the length of its head. `None`: the head is not complete.
-    pub(super) fn read(input: &[u8], client: &str) -> Result<Option<(Self, usize)>, Flaw> {
+    /// Returns the request at the start of `input` and the length of its head, or `None` if the head is not complete.
+    ///
+    /// # Errors
+    /// If the port must refuse the request.
+    pub fn read(input: &[u8], client: &str) -> Result<Option<(Self, usize)>, Flaw> {
         let (mut room, mut head) = ([MaybeUninit::uninit(); RELAYED_HEADERS_MAX], httparse::Request::new(&mut []));
         let used = match head.parse_with_uninit_headers(input, &mut room) {
             Ok(Status::Complete(used)) if used <= RELAYED_HEAD_BYTES_MAX as usize => used,
@@ -102,7 +119,7 @@ impl Request {
     }
 
     /// The text of [`Step::Ask`]. It has the request's host, by which the proxy of a service mesh routes.
-    pub(super) fn question(&self) -> Vec<u8> {
+    pub fn question(&self) -> Vec<u8> {
         let is_host = |line: &&[u8]| line.get(..5).is_some_and(|name| name.eq_ignore_ascii_case(b"host:"));
         let host = self.text.split_inclusive(|byte| *byte == b'\n').find(is_host).unwrap_or_default();
         [b"OPTIONS ", ASK_PATH.as_bytes(), b" HTTP/1.1\r\n", host].concat()

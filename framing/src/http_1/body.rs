@@ -1,23 +1,25 @@
-//! Finds the end of a body of HTTP/1, and writes the body for the other side. No IO.
+//! Finds the end of a body of HTTP/1, and writes the body for the other side.
 //!
 //! The lines around chunks are written anew. So the other side finds the same end as the port, however it parses.
 
 use std::io::Write as _;
 
+use http::header::{HeaderName, HeaderValue};
 use httparse::Status;
-use hyper::header::{HeaderName, HeaderValue};
 
-use crate::leader_port::http::headers::{HEAD_BYTES_MAX, is_own};
+use crate::headers::{HEAD_BYTES_MAX, is_own};
 
 /// The size of a chunk with its extensions. Go allows as much.
 const SIZE_LINE_BYTES_MAX: usize = 4096;
 const LINE_END: &[u8] = b"\r\n";
 
+/// The body has an invalid chunk or trailer, or has ended early.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Broken;
+pub struct Broken;
 
+/// The state of a body that is being forwarded.
 #[derive(Debug)]
-pub(super) struct Body {
+pub struct Body {
     next: Next,
     writes_chunks: bool,
 }
@@ -29,30 +31,34 @@ enum Next {
     ChunkSize,
     Chunk(u64),
     ChunkEnd,
-    /// It holds how many more bytes they may have.
+    /// The number says how many more bytes the trailers may have.
     Trailers(usize),
     Nothing,
 }
 
 impl Body {
-    pub(super) const fn of_length(length: u64) -> Self {
+    pub(crate) const fn of_length(length: u64) -> Self {
         Self { next: if length == 0 { Next::Nothing } else { Next::Bytes(length) }, writes_chunks: false }
     }
 
-    pub(super) const fn chunked(writes_chunks: bool) -> Self {
+    pub(crate) const fn chunked(writes_chunks: bool) -> Self {
         Self { next: Next::ChunkSize, writes_chunks }
     }
 
-    pub(super) const fn until_the_end(writes_chunks: bool) -> Self {
+    pub(crate) const fn until_the_end(writes_chunks: bool) -> Self {
         Self { next: Next::AllUntilTheEnd, writes_chunks }
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    /// Whether the whole body has been written.
+    pub fn has_ended(&self) -> bool {
         self.next == Next::Nothing
     }
 
-    /// Writes as much of `input` as it can, and returns how much that was.
-    pub(super) fn convert(&mut self, input: &[u8], output: &mut Vec<u8>) -> Result<usize, Broken> {
+    /// Writes as much of `input` as possible, and returns the number of bytes used.
+    ///
+    /// # Errors
+    /// If a chunk or a trailer is invalid or too long.
+    pub fn convert(&mut self, input: &[u8], output: &mut Vec<u8>) -> Result<usize, Broken> {
         let mut rest = input;
         while !rest.is_empty() {
             match self.step(rest, output)? {
@@ -63,8 +69,11 @@ impl Body {
         Ok(input.len() - rest.len())
     }
 
-    /// Call this when its connection has ended in order.
-    pub(super) fn end(&mut self, output: &mut Vec<u8>) -> Result<(), Broken> {
+    /// Call this when the sender has closed its connection in order.
+    ///
+    /// # Errors
+    /// If the body has a stated length or chunks, and so is incomplete.
+    pub fn end(&mut self, output: &mut Vec<u8>) -> Result<(), Broken> {
         if self.next != Next::AllUntilTheEnd {
             return Err(Broken);
         }
@@ -73,7 +82,7 @@ impl Body {
         Ok(())
     }
 
-    /// Returns how much it has used. With 0 it needs more, or has ended.
+    /// Returns the number of bytes used, which is 0 if more input is needed or the body has ended.
     fn step(&mut self, input: &[u8], output: &mut Vec<u8>) -> Result<usize, Broken> {
         let (line, next) = match self.next {
             Next::Nothing => return Ok(0),
@@ -130,7 +139,8 @@ impl Body {
     }
 }
 
-/// With its end. Parsers disagree about a lone line feed, so a proxy before the port could have found another end.
+/// The returned line includes its CRLF. A lone line feed is refused, because parsers disagree about it, so a proxy
+/// before the port could have found another end.
 fn first_line(input: &[u8], limit: usize) -> Result<Option<&[u8]>, Broken> {
     match input.iter().take(limit).position(|byte| *byte == b'\n') {
         Some(end) if input[..=end].ends_with(LINE_END) => Ok(Some(&input[..=end])),
