@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packs a folder as an image, in the format of `docker save`. It needs crane (scripts/tools.sh), and no image builder.
+# Packs a folder as an image archive for `docker load`. It needs crane (scripts/tools.sh), and no image builder.
 #
 #   scripts/image-archive.sh NAME:TAG ARCH FOLDER ARCHIVE [CONFIG]
 #
