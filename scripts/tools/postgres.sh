@@ -13,11 +13,11 @@ postgres_works() {
   done
 }
 
-# Leaves out the libraries for compiled queries (LLVM) and for stored Perl: they are a hundred megabytes.
+# Leaves out the libraries for compiled queries (LLVM): they are a hundred megabytes.
 fill_postgres() {
   local folder=$1 server libraries bin program
-  server=$(apt_depends postgresql | grep -oE '^postgresql-[0-9]+$' | head -n 1) || return 1
-  mapfile -t libraries < <(libraries_of "$server" | grep -vE '^lib(llvm|perl|z3)')
+  server=$(with_package_list apt_depends postgresql | grep -oE '^postgresql-[0-9]+$' | head -n 1) || return 1
+  mapfile -t libraries < <(libraries_of "$server" | grep -vE '^lib(llvm|z3)')
   unpack_debs "$folder" "$server" "${server/-/-client-}" "${libraries[@]}" || return 1
   bin=usr/lib/postgresql/${server##*-}/bin
   for program in "${postgres_programs[@]}"; do wrap_unpacked "$folder" "$program" "$bin/$program"; done

@@ -2,20 +2,20 @@
 # Fetches packages of Debian or Ubuntu, and unpacks them without root.
 : "${cache:?}"
 
-# apt_download PACKAGE…: downloads the packages into the working directory. Uses its own package list if the machine has
-# none (a fresh container) or does not let us use it.
-apt_download() {
-  command -v apt-get >/dev/null && command -v dpkg >/dev/null || return 1
-  apt-get download -qq "$@" 2>/dev/null && return 0
-  apt_private update -qq 2>/dev/null && apt_private download -qq "$@" 2>/dev/null
-}
+readonly apt_state=$cache/apt
 
-# It ignores what is installed: a version from a source that the machine no longer lists cannot be downloaded.
-apt_private() {
-  mkdir -p "$cache/apt/lists/partial" "$cache/apt/archives/partial"
-  apt-get -o Dir::State::lists="$cache/apt/lists" -o Dir::Cache="$cache/apt" -o Dir::State::status=/dev/null \
-    -o Debug::NoLocking=1 -o APT::Sandbox::User= "$@"
-}
+# with_package_list COMMAND…: runs a command that takes apt's options, with the first list of packages that works. That is
+# the machine's, or else our own: a fresh container has none, and only root can update an outdated one.
+with_package_list() {
+  command -v apt-get >/dev/null && command -v dpkg >/dev/null || return 1
+  mkdir -p "$apt_state"/{lists,archives}/partial
+  # Container images turn apt's index (pkgcache) off, and each call would then parse the list for two seconds.
+  local machine=(-o Dir::Cache::pkgcache="$apt_state/machine.bin")
+  # Our list ignores what is installed: a version from a source that the machine no longer lists cannot be downloaded.
+  local own=(-o Dir::State::lists="$apt_state/lists" -o Dir::Cache="$apt_state" -o Dir::Cache::pkgcache=own.bin
+    -o Dir::State::status=/dev/null -o Debug::NoLocking=1 -o APT::Sandbox::User=)
+  "$@" "${machine[@]}" || "$@" "${own[@]}" || { apt-get update -qq "${own[@]}" >&2 && "$@" "${own[@]}"; }
+} 2>/dev/null
 
 # unpack_debs FOLDER PACKAGE…: unpacks Debian packages below FOLDER. Nothing is installed or started.
 unpack_debs() {
@@ -24,7 +24,7 @@ unpack_debs() {
   say "fetching Debian packages: $*"
   (
     cd "$folder" || exit 1
-    apt_download "$@" || exit 1
+    with_package_list apt-get download -qq "$@" || exit 1
     for deb in *.deb; do
       dpkg -x "$deb" . || exit 1
       rm "$deb"
@@ -42,20 +42,14 @@ take_programs() {
 
 # libraries_of PACKAGE: the Debian packages of the libraries that it needs, one per line. They are looked up because
 # their names have an ABI number that differs between releases. The C library is left out: every machine has one, and
-# two of them do not work together.
-libraries_of() { apt_depends "$1" | grep -E '^lib' | grep -vE '^lib(c6|gcc-s1)$' | sort -u; }
+# two of them do not work together. Perl's libraries are left out, too, because only a package's scripts need them.
+libraries_of() { with_package_list apt_depends "$1" | grep -E '^lib' | grep -vE '^lib(c6|gcc-s1)$|perl' | sort -u; }
 
-# apt_depends PACKAGE: the package itself and all its dependencies, direct and indirect, one per line.
+# apt_depends PACKAGE OPTION…: prints the package and all its dependencies, direct and indirect, one per line.
 apt_depends() {
   local found
-  command -v apt-cache >/dev/null || return 0
-  found=$(apt-cache depends --recurse --important "$1" 2>/dev/null) || found=
-  if [[ $found != *lib* ]]; then
-    apt_private update -qq 2>/dev/null || return 0
-    found=$(apt-cache -o Dir::State::lists="$cache/apt/lists" -o Dir::Cache="$cache/apt" \
-      depends --recurse --important "$1" 2>/dev/null) || return 0
-  fi
-  printf '%s\n' "$found"
+  # apt also succeeds for a package of which it knows only the name. All packages that we fetch need some library.
+  found=$(apt-cache depends --recurse --important "$@") && [[ $found == *lib* ]] && printf '%s\n' "$found"
 }
 
 # wrap_unpacked FOLDER NAME PROGRAM: writes FOLDER/NAME, which runs FOLDER/PROGRAM with the libraries unpacked in
