@@ -25,6 +25,17 @@ sidecar_config() {
   printf '%s\n' "$config"
 }
 
+# Docker and containerd read a name without a registry as one of docker.io. Podman would load it as one of localhost.
+full_name() {
+  if [[ $1 != */* ]]; then
+    echo "docker.io/library/$1"
+  elif [[ ${1%%/*} == *[.:]* || $1 == localhost/* ]]; then
+    echo "$1"
+  else
+    echo "docker.io/$1"
+  fi
+}
+
 [[ $# -eq 4 || $# -eq 5 ]] || die "usage: scripts/image-archive.sh NAME:TAG ARCH FOLDER ARCHIVE [CONFIG]"
 readonly name=$1 folder=$3 archive=$4 created=${CREATED:-1970-01-01T00:00:00Z}
 arch=$("$scripts/static-build.sh" architecture "$2")
@@ -38,8 +49,10 @@ work=$(mktemp -d "$archive.XXXXXX") registry=
 trap 'rm -rf "$work"; if [[ -n $registry ]]; then kill "$registry"; fi' EXIT
 
 find "$folder/" -mindepth 1 -printf '%P\0' | LC_ALL=C sort -z |
-  tar --create --directory "$folder" --format=gnu --mtime="$created" --owner=0 --group=0 --numeric-owner \
+  tar --create --directory "$folder" --format=ustar --mtime="$created" --owner=0 --group=0 --numeric-owner \
     --mode=u=rwX,go=rX,a-s --no-recursion --null --files-from - >"$work/layer.tar"
+# crane would compress at the fastest level, and the image would be a tenth larger.
+gzip --keep --no-name "$work/layer.tar"
 
 # crane can configure an image only in a registry, so it serves one on a free port. The image is read back by its
 # digest, because other users of this machine can write to that registry.
@@ -51,7 +64,7 @@ registry=$!
 # crane logs each upload, so its log is shown only after a failure. It must not run the user's credential helpers.
 run_crane() { HOME=$work DOCKER_CONFIG=$work crane "$@" 2>"$work/log" || die "crane $1: $(<"$work/log")"; }
 
-image=$(run_crane append --new_layer "$work/layer.tar" --new_tag "127.0.0.1:${started##* }/image")
+image=$(run_crane append --new_layer "$work/layer.tar.gz" --new_tag "127.0.0.1:${started##* }/image")
 # The flags of `crane mutate` cannot set the creation time, the stop signal or an empty label.
 image=$(run_crane edit config "$image" <<JSON
 {
@@ -61,5 +74,5 @@ image=$(run_crane edit config "$image" <<JSON
 JSON
 )
 # `crane pull` would name the image after the registry.
-run_crane mutate "$image" --tag "$name" --output "$work/image.tar"
+run_crane mutate "$image" --tag "$(full_name "$name")" --output "$work/image.tar"
 mv "$work/image.tar" "$archive"

@@ -51,7 +51,7 @@ fn the_archive_has_the_files_of_the_image_and_what_the_dockerfile_says_of_them()
 
     unpack(&archive, &unpacked)?;
     let manifest = &read_json(&unpacked.join("manifest.json"))?[0];
-    assert_eq!(manifest["RepoTags"], json!([NAME]));
+    assert_eq!(manifest["RepoTags"], json!(["docker.io/library/bellwether:test"]));
     let file = |name: &Value| name.as_str().map(|name| unpacked.join(name)).context("the manifest lacks a file");
     let described = read_json(&file(&manifest["Config"])?)?;
     let mut config = Dockerfile::read()?.config()?;
