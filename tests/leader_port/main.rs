@@ -2,6 +2,7 @@
 
 mod changes;
 mod cuts;
+mod empty_frames;
 mod endings;
 mod faults;
 mod fixture;

@@ -8,10 +8,12 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Notify;
 
+use super::budget::Budget;
 use crate::queue::Queue;
 
 /// So many frames take about as much memory in h2's queue as the socket's buffer does.
@@ -24,6 +26,8 @@ const FRAMES_WHILE_BEHIND_MAX: usize = 1024;
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const CONTINUATION: u8 = 9;
+const END_STREAM: u8 = 1;
+const PADDED: u8 = 8;
 
 /// The connection that carries the frames.
 pub trait Transport: Unpin {
@@ -33,6 +37,8 @@ pub trait Transport: Unpin {
     fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>>;
     /// Returns the sending side of the connection.
     fn writer(&mut self) -> Pin<&mut impl AsyncWrite>;
+    /// Returns the time of a clock that never goes back.
+    fn now(&self) -> Duration;
 }
 
 /// What a connection shares with its streams.
@@ -106,6 +112,7 @@ impl Pace {
 pub struct Frames<T> {
     wire: T,
     pace: Rc<Pace>,
+    budget: Budget,
     /// The type of the current frame.
     kind: u8,
     /// The bytes before the next frame.
@@ -120,16 +127,29 @@ pub struct Frames<T> {
 impl<T: Transport> Frames<T> {
     /// Wraps a connection from a client, which begins with the preface.
     pub const fn of_client(wire: T, pace: Rc<Pace>) -> Self {
-        Self { wire, pace, kind: DATA, rest: PREFACE_BYTES, block_bytes: 0, read_while_behind: Some(0) }
+        Self {
+            wire,
+            pace,
+            budget: Budget::FULL,
+            kind: DATA,
+            rest: PREFACE_BYTES,
+            block_bytes: 0,
+            read_while_behind: Some(0),
+        }
     }
 
     /// Wraps a connection to the next hop.
     pub const fn of_server(wire: T, pace: Rc<Pace>) -> Self {
-        Self { wire, pace, kind: DATA, rest: 0, block_bytes: 0, read_while_behind: None }
+        Self { wire, pace, budget: Budget::FULL, kind: DATA, rest: 0, block_bytes: 0, read_while_behind: None }
     }
 
-    fn begin_frame(&mut self, [high, middle, low, kind, _, stream @ ..]: [u8; FRAME_HEAD_BYTES]) {
+    fn begin_frame(&mut self, [high, middle, low, kind, _, stream @ ..]: [u8; FRAME_HEAD_BYTES]) -> io::Result<()> {
         let length = u32::from_be_bytes([0, high, middle, low]) as usize;
+        if length == 0 {
+            self.budget.spend(self.wire.now())?;
+        } else if matches!(kind, DATA | HEADERS) {
+            self.budget.refund();
+        }
         (self.kind, self.rest) = (kind, FRAME_HEAD_BYTES + length);
         self.pace.frames_left.update(|frames| frames - 1);
         self.read_while_behind = self.read_while_behind.map(|frames| frames + usize::from(self.pace.is_behind()));
@@ -142,6 +162,7 @@ impl<T: Transport> Frames<T> {
             self.block_bytes += length;
             self.pace.large_block.set((stream, self.block_bytes));
         }
+        Ok(())
     }
 }
 
@@ -156,14 +177,17 @@ impl<T: Transport> AsyncRead for Frames<T> {
         let this = self.get_mut();
         while this.rest == 0 || this.wire.input().is_empty() {
             match this.wire.input().first_chunk::<FRAME_HEAD_BYTES>().copied().filter(|_| this.rest == 0) {
-                // It has neither data nor flags. h2 would end the connection after a hundred.
-                Some([0, 0, 0, DATA, 0, ..]) => this.wire.input().consume(FRAME_HEAD_BYTES),
+                // This frame changes nothing, and h2 would end the connection after a hundred of its kind.
+                Some([0, 0, 0, DATA, flags, ..]) if flags & (END_STREAM | PADDED) == 0 => {
+                    this.budget.spend(this.wire.now())?;
+                    this.wire.input().consume(FRAME_HEAD_BYTES);
+                }
                 Some(_) if this.read_while_behind >= Some(FRAMES_WHILE_BEHIND_MAX) => return Poll::Pending,
                 Some(_) if this.pace.frames_left.get() == 0 => {
                     context.waker().wake_by_ref();
                     return Poll::Pending;
                 }
-                Some(head) => this.begin_frame(head),
+                Some(head) => this.begin_frame(head)?,
                 // The streams run before h2 learns of an end. It would forget then which answers were complete.
                 None if ready!(this.wire.poll_fill(context))? == 0 => return Poll::Ready(Ok(())),
                 None => {}

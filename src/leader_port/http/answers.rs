@@ -15,6 +15,7 @@ pub(super) enum Loss {
     Cut,
     Unreadable(String),
     WrongChunk,
+    Flood(String),
     Ended(String),
 }
 
@@ -43,6 +44,11 @@ pub(super) fn refused(router: &Router, flaw: Flaw) -> Own {
     router.metrics.count_request(RequestResult::Refused);
     router.warn(what, &fix);
     Own::Refused(status)
+}
+
+pub(super) fn report_flood(router: &Router, client: &str, error: &h2::Error) {
+    router.metrics.count_request(RequestResult::Refused);
+    router.warn("has disconnected a client that floods it", &format_args!("{client}: {error}"));
 }
 
 pub(super) fn unavailable(router: &Router, obstacle: &Obstacle) -> Own {
@@ -75,6 +81,7 @@ pub(super) fn warn_of(router: &Router, route: &Route, loss: &Loss) {
             ),
         ),
         (Loss::WrongChunk, _) => ("has got an answer that it cannot read", "a chunk or a trailer is not valid".into()),
+        (Loss::Flood(error), _) => ("has disconnected a server that floods it", error.clone()),
         (Loss::Ended(error), Route::Application(_)) => (
             "got no answer from the application",
             format!(

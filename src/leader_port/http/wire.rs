@@ -11,6 +11,7 @@ use bellwether_framing::queue::Queue;
 use tokio::io::{AsyncReadExt as _, AsyncWrite};
 use tokio::time::timeout;
 
+use crate::clock;
 use crate::leader_port::socket::{Socket, acknowledged, end_writing, set_reset_on_close};
 
 /// How long a peer gets to take the last bytes, or to send more of what nobody reads.
@@ -129,5 +130,9 @@ impl Transport for Wire {
 
     fn writer(&mut self) -> Pin<&mut impl AsyncWrite> {
         Pin::new(&mut self.socket)
+    }
+
+    fn now(&self) -> Duration {
+        Duration::from_nanos(clock::now().boot.nanos())
     }
 }

@@ -218,7 +218,9 @@ impl<'a> Http1Exchange<'a> {
             // Many servers take a half-close for an abort.
             Loss::Ended(_) if self.upload == Upload::HalfClosed && !hop.route.reads_http() => Failure::Abandoned,
             Loss::Ended(why) if hop.has_served && !*has_begun => Failure::Stale(why),
-            loss @ (Loss::Cut | Loss::Unreadable(_) | Loss::WrongChunk | Loss::Ended(_)) => Failure::Lost(loss),
+            loss @ (Loss::Cut | Loss::Unreadable(_) | Loss::WrongChunk | Loss::Flood(_) | Loss::Ended(_)) => {
+                Failure::Lost(loss)
+            }
         }))
     }
 

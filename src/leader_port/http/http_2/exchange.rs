@@ -186,7 +186,9 @@ impl Exchange for Http2Exchange<'_> {
                     seat.note_spent();
                     Failure::Stale(why)
                 }
-                loss @ (Loss::Cut | Loss::Unreadable(_) | Loss::WrongChunk | Loss::Ended(_)) => Failure::Lost(loss),
+                loss @ (Loss::Cut | Loss::Unreadable(_) | Loss::WrongChunk | Loss::Flood(_) | Loss::Ended(_)) => {
+                    Failure::Lost(loss)
+                }
             },
         })
     }

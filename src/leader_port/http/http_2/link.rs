@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bellwether_framing::headers::{ANSWER_HEAD_BYTES_MAX, STEP, Step};
+use bellwether_framing::http_2::budget::is_flood;
 use bellwether_framing::http_2::frames::{Frames, Pace};
 use bellwether_framing::http_2::heads::{is_too_large, limit_for_h2};
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use tokio::time::{sleep, timeout};
 use super::{CHECK_INTERVAL, CONNECTION_WINDOW_BYTES, SEND_BUFFER_BYTES, STREAM_WINDOW_BYTES};
 use crate::clock;
 use crate::leader_port::buffers::Side;
-use crate::leader_port::http::answers::Loss;
+use crate::leader_port::http::answers::{Loss, warn_of};
 use crate::leader_port::http::forward::Failure;
 use crate::leader_port::http::term_headers::for_next_hop;
 use crate::leader_port::http::wire::{LINGER_TIMEOUT, Wire};
@@ -63,7 +64,7 @@ enum State {
 pub(super) struct Seat(Rc<Link>);
 
 impl Link {
-    pub(super) async fn open(router: &Router, route: &Route) -> Result<Rc<Self>, Obstacle> {
+    pub(super) async fn open(router: &Rc<Router>, route: &Route) -> Result<Rc<Self>, Obstacle> {
         let (socket, pace) = (router.connect(route, Side::Loopback).await?, Rc::<Pace>::default());
         let (stream, traffic) = (Rc::clone(socket.stream()), Rc::clone(&socket.traffic));
         let handshake = h2::client::Builder::new()
@@ -83,15 +84,21 @@ impl Link {
         let (paced, used, slots) = (Rc::clone(&pace), Rc::clone(&traffic), Rc::clone(&router.slots));
         let mut tasks = router.link_tasks.borrow_mut();
         while tasks.try_join_next().is_some() {}
+        let (reporter, next_hop) = (Rc::clone(router), route.clone());
         tasks.spawn_local(async move {
             let run = poll_fn(move |context| {
                 paced.begin_turn();
                 connection.poll_unpin(context)
             });
-            // Its streams report an error.
+            // The streams report errors, but a server can also flood a link that has no stream.
             let has_ended_in_order = tokio::select! {
                 biased;
-                ended = run => ended.is_ok(),
+                ended = run => {
+                    if let Some(error) = ended.as_ref().err().filter(|error| is_flood(error)) {
+                        warn_of(&reporter, &next_hop, &Loss::Flood(error.to_string()));
+                    }
+                    ended.is_ok()
+                }
                 () = overdue(is_dropped, slots) => false,
             };
             if used.is_idle.get() {
@@ -139,6 +146,8 @@ impl Link {
     pub(super) fn loss(&self, error: &h2::Error) -> Loss {
         if self.traffic.is_cut.get() {
             Loss::Cut
+        } else if is_flood(error) {
+            Loss::Flood(error.to_string())
         } else if is_too_large(error) {
             Loss::Unreadable("its head or its trailers are too large".into())
         } else if error.is_library() && error.is_reset() {

@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bellwether_framing::headers::RELAYED_HEAD_BYTES_MAX;
+use bellwether_framing::http_2::budget::is_flood;
 use bellwether_framing::http_2::frames::{Frames, Pace};
 use bellwether_framing::http_2::heads::limit_for_h2;
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 
 use self::link::{Link, Seat};
+use super::answers::report_flood;
 use super::wire::{LINGER_TIMEOUT, Wire};
 use super::{GIVE_WAY_AFTER, HEAD_TIMEOUT, UPLOAD_TIMEOUT, give_way};
 use crate::leader_port::route::{Obstacle, Route};
@@ -114,13 +116,15 @@ pub(super) async fn serve(router: Rc<Router>, client: Wire, address: &str, slot:
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let connection = Rc::new(Connection { router, client: address.into(), pace, slot, turn, links });
     let mut server = Server { h2, connection, streams: JoinSet::new(), checks, gives_way: None };
-    let is_giving_way = poll_fn(|context| server.poll(context)).await;
+    let goaway = poll_fn(|context| server.poll(context)).await;
     let Server { mut h2, mut streams, connection, .. } = server;
-    if is_giving_way {
+    if let Some(reason) = goaway {
         // The client learns which streams it has begun too late, and sends them again.
-        h2.abrupt_shutdown(Reason::NO_ERROR);
+        h2.abrupt_shutdown(reason);
         timeout(LINGER_TIMEOUT, poll_fn(|context| h2.poll_closed(context))).await.ok();
-    } else {
+    }
+    // A connection that gives way has no streams, and another connection waits for its slot.
+    if goaway != Some(Reason::NO_ERROR) {
         drop(h2);
         // Streams pass on how they have ended, or the end of their upload.
         timeout(UPLOAD_TIMEOUT, async { while streams.join_next().await.is_some() {} }).await.ok();
@@ -130,8 +134,8 @@ pub(super) async fn serve(router: Rc<Router>, client: Wire, address: &str, slot:
 }
 
 impl Server {
-    /// Completes with `true` if the connection must give way, and with `false` if it has ended.
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<bool> {
+    /// Completes with the code for a GOAWAY frame if the port ends the connection, and with `None` if it has ended.
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Option<Reason>> {
         let connection = &self.connection;
         while self.checks.poll_tick(context).is_ready() {
             if let Ok(mut links) = connection.links.try_lock() {
@@ -143,7 +147,14 @@ impl Server {
         }
         connection.pace.begin_turn();
         while let Poll::Ready(accepted) = self.h2.poll_accept(context) {
-            let Some(Ok((request, respond))) = accepted else { return Poll::Ready(false) };
+            let (request, respond) = match accepted {
+                Some(Ok(stream)) => stream,
+                Some(Err(error)) if is_flood(&error) => {
+                    report_flood(&connection.router, &connection.client, &error);
+                    return Poll::Ready(Some(Reason::ENHANCE_YOUR_CALM));
+                }
+                Some(Err(_)) | None => return Poll::Ready(None),
+            };
             self.streams.spawn_local(stream::begin(Rc::clone(connection), request, respond));
             self.gives_way = None;
         }
@@ -157,6 +168,6 @@ impl Server {
             let connection = Rc::clone(connection);
             async move { give_way(&connection.slot, GIVE_WAY_AFTER).await }.boxed_local()
         });
-        gives_way.poll_unpin(context).map(|()| true)
+        gives_way.poll_unpin(context).map(|()| Some(Reason::NO_ERROR))
     }
 }
