@@ -67,7 +67,7 @@ impl Head {
             Status::Partial if input.len() < ANSWER_HEAD_BYTES_MAX as usize => return Ok(None),
             Status::Complete(_) | Status::Partial => return Err("its head is too large".into()),
         };
-        let fields = Fields::of(head.headers).ok_or("invalid Content-Length")?;
+        let fields = Fields::of(head.headers).ok_or("invalid Content-Length or Transfer-Encoding")?;
         let (status, reason) = head.code.zip(head.reason).expect("the head is complete");
         let has_body = terms.method != Method::Head && !matches!(status, ..200 | 204 | 304);
         let (body, is_framed) = match fields.framing {

@@ -58,7 +58,7 @@ pub(super) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    /// `None`: `Content-Length` is not one number.
+    /// Returns `None` if `Content-Length` is not one number, or `Transfer-Encoding` is not ASCII.
     pub(super) fn of(all: &'a [Header<'a>]) -> Option<Self> {
         let (mut length, mut coding, mut options) = (None, None, Vec::new());
         for header in all {
@@ -70,6 +70,8 @@ impl<'a> Fields<'a> {
                     length.replace(stated).is_none_or(|earlier| earlier == stated).then_some(())?;
                 }
             } else if name == Name::Coding {
+                // hyper does not find `chunked` in a line with other bytes, and would read on until the connection ends.
+                header.value.is_ascii().then_some(())?;
                 let is_chunked = words(header.value).next_back().is_some_and(|it| it.eq_ignore_ascii_case(b"chunked"));
                 coding = Some(if is_chunked { Framing::Chunked } else { Framing::OtherCoding });
             } else if name == Name::Connection {

@@ -188,6 +188,7 @@ mod tests {
             assert_eq!(passed("1.1", headers), Err(Flaw::Malformed), "{headers}");
         }
         assert_eq!(passed("1.1", "Content-Length : 5"), Err(Flaw::Malformed));
+        assert_eq!(passed("1.1", "Transfer-Encoding: é, chunked"), Err(Flaw::Malformed));
         assert_eq!(passed("1.0", "Transfer-Encoding: chunked"), Err(Flaw::Malformed));
     }
 }
