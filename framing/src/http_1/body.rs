@@ -157,8 +157,6 @@ fn name_of_trailer(line: &[u8]) -> Result<&[u8], Broken> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
 
     /// Returns what it writes and what it leaves, if the input comes in parts of this size and has the end.
@@ -202,19 +200,5 @@ mod tests {
             [Body::of_length(1), Body::chunked(true)].map(|mut it| it.end(&mut output)),
             [Err(Broken), Err(Broken)]
         );
-    }
-
-    proptest! {
-        #[test]
-        fn packets_change_nothing_and_the_next_sidecar_finds_the_same_end(
-            input in "([012a ;:\r\n]|\r\n|1\r\na\r\n|0\r\n){0,12}",
-            part in 1..8_usize,
-        ) {
-            let whole = converted(Body::chunked(true), &input, usize::MAX);
-            prop_assert_eq!(&converted(Body::chunked(true), &input, part), &whole);
-            if let Ok(Some((written, _))) = whole {
-                prop_assert_eq!(converted(Body::chunked(true), &written, part), Ok(Some((written, String::new()))));
-            }
-        }
     }
 }

@@ -17,12 +17,12 @@ use super::budget::Budget;
 use crate::queue::Queue;
 
 /// So many frames take about as much memory in h2's queue as the socket's buffer does.
-const FRAMES_PER_TURN: u8 = 32;
+pub const FRAMES_PER_TURN: u8 = 32;
 const FRAME_HEAD_BYTES: usize = 9;
 /// What a client sends before its first frame.
 const PREFACE_BYTES: usize = 24;
 /// h2 may add a frame for each that it reads. So it gets no more from a client that does not read.
-const FRAMES_WHILE_BEHIND_MAX: usize = 1024;
+pub const FRAMES_WHILE_BEHIND_MAX: usize = 1024;
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const CONTINUATION: u8 = 9;
