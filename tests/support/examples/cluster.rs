@@ -27,6 +27,8 @@ fn serve(cgroups: &Cgroups) -> Result<ExitCode> {
     let usage = "usage: cluster VERSION COMMAND ARGUMENT…";
     let (version, program) = (words.next().context(usage)?, words.next().context(usage)?);
     let folder = TempDir::with_prefix("bellwether-cluster-")?;
+    // crane packs the images through a registry on loopback, which is down in a new network namespace.
+    support::tools::run(&support::tools::program("ip")?, &["link", "set", "lo", "up"], "")?;
     let cluster = Cluster::start(folder.path(), cgroups, &Image::all(folder.path(), &version)?)?;
     let (name, value) = cluster.variable();
     let status =

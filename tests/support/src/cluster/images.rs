@@ -12,9 +12,7 @@ use crate::kubernetes::node_binary;
 use crate::tools;
 
 /// Writes an archive out of a folder.
-const ARCHIVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/image-archive.py");
-/// Says how the image of Bellwether is run.
-const DOCKERFILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Dockerfile");
+const ARCHIVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/image-archive.sh");
 
 /// The image of the container that holds a pod's network.
 pub(super) const SANDBOX_IMAGE: &str = "pause:1";
@@ -36,17 +34,17 @@ impl Image {
     pub fn all(folder: &Path, version: &str) -> Result<Vec<Self>> {
         let tag = format!("bellwether:{version}");
         let sidecar = match env::var_os("BELLWETHER_IMAGE") {
-            Some(files) => Self::write(folder, &tag, Path::new(&files), Path::new(DOCKERFILE))?,
+            Some(files) => Self::write(folder, &tag, Path::new(&files), None)?,
             None => Self::of_sidecar(folder, &tag, &built_sidecar()?)?,
         };
         let shell = node_binary("busybox")?;
         // The shell has all its tools built in.
         let programs = ["bin/sh", "bin/busybox", "bin/wget"].map(|place| (&*shell, place));
-        let busybox = Self::of_programs(folder, "busybox:1.37", &programs, r#"CMD ["sh"]"#)?;
-        let forever = r#"ENTRYPOINT ["/busybox", "sleep", "infinity"]"#;
+        let busybox = Self::of_programs(folder, "busybox:1.37", &programs, r#"{"Cmd": ["sh"]}"#)?;
+        let forever = r#"{"Entrypoint": ["/busybox", "sleep", "infinity"]}"#;
         let sandbox = Self::of_programs(folder, SANDBOX_IMAGE, &[(&shell, "busybox")], forever)?;
         let etcd = [(&*etcd_binary()?, "usr/local/bin/etcd")];
-        let etcd = Self::of_programs(folder, ETCD_IMAGE, &etcd, "")?;
+        let etcd = Self::of_programs(folder, ETCD_IMAGE, &etcd, "{}")?;
         let mut all = vec![sidecar, busybox, sandbox, etcd];
         if let Some(released) = crate::released::program() {
             all.push(Self::of_sidecar(folder, "bellwether:released", &released)?);
@@ -62,22 +60,18 @@ impl Image {
         let root = root_with(folder, name, &[(program, "bellwether")])?;
         // Most of a debug build is information for debuggers.
         tools::run(&tools::program("strip")?, &[root.join("bellwether")], "")?;
-        Self::write(folder, name, &root, Path::new(DOCKERFILE))
+        Self::write(folder, name, &root, None)
     }
 
-    /// `stage` has the instructions of a Dockerfile's last stage that say how the image is run.
-    fn of_programs(folder: &Path, name: &str, programs: &[(&Path, &str)], stage: &str) -> Result<Self> {
-        let root = root_with(folder, name, programs)?;
-        let dockerfile = root.with_extension("Dockerfile");
-        fs::write(&dockerfile, format!("FROM scratch\n{stage}\n"))?;
-        Self::write(folder, name, &root, &dockerfile)
+    fn of_programs(folder: &Path, name: &str, programs: &[(&Path, &str)], config: &str) -> Result<Self> {
+        Self::write(folder, name, &root_with(folder, name, programs)?, Some(config))
     }
 
-    fn write(folder: &Path, name: &str, root: &Path, dockerfile: &Path) -> Result<Self> {
+    /// `config` is a JSON object that says how the image is run. Without it, the image is run like the sidecar's.
+    fn write(folder: &Path, name: &str, root: &Path, config: Option<&str>) -> Result<Self> {
         let archive = folder.join(format!("{}.tar", name.replace(['/', ':'], "_")));
-        let mut command = Command::new("python3");
-        command.arg(ARCHIVER).args(["--tag", name, "--architecture", architecture(), "--dockerfile"]).arg(dockerfile);
-        command.arg(root).arg(&archive);
+        let mut command = Command::new(ARCHIVER);
+        command.args([name, env::consts::ARCH]).arg(root).arg(&archive).args(config);
         tools::run_command(command, "")?;
         Ok(Self(archive))
     }
@@ -115,9 +109,4 @@ fn libraries_of(program: &Path) -> Result<Vec<String>> {
     // The format is `name => /path (address)`, and for the loader `/path (address)`.
     let path = |line: &str| line.split_whitespace().find(|word| word.starts_with('/')).map(str::to_owned);
     Ok(listed.lines().filter_map(path).collect())
-}
-
-/// The name of the architecture in images.
-const fn architecture() -> &'static str {
-    if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" }
 }
