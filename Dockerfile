@@ -29,10 +29,12 @@ COPY base/Cargo.toml base/
 COPY benches/compare/Cargo.toml benches/compare/
 COPY core/Cargo.toml core/
 COPY examples/demo/Cargo.toml examples/demo/
+COPY framing/Cargo.toml framing/
 COPY packaging/Cargo.toml packaging/
 COPY stores/Cargo.toml stores/
 COPY tests/conformance/Cargo.toml tests/conformance/
 COPY tests/deputy-proof/Cargo.toml tests/deputy-proof/
+COPY tests/fuzz/Cargo.toml tests/fuzz/
 COPY tests/lock-proof/Cargo.toml tests/lock-proof/
 COPY tests/simulation/Cargo.toml tests/simulation/
 COPY tests/support/Cargo.toml tests/support/
@@ -40,6 +42,7 @@ RUN scripts/static-build.sh dependencies "$TARGETARCH"
 
 COPY base/src base/src/
 COPY core/src core/src/
+COPY framing/src framing/src/
 COPY stores/src stores/src/
 COPY src src/
 COPY LICENSE ./

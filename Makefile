@@ -74,7 +74,7 @@ lint test test-slow: export GOGC ?= 300
 help: ## Show this help
 	@printf 'Bellwether: leader election for the replicas of an application\n\nUsage: make TARGET [VARIABLE=VALUE…]\n\n'
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart|shards (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test, faults)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
+	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart|shards (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test, faults)  DURATION=… SEED=… ONLY=… (faults, soak, fuzz)\n'
 	@printf '           LOCK=file|postgres|lease|etcd|queue (demo, simulate, faults)  POSTGRES=postgres|postgres-13…17 (demo, test, soak, faults)\n'
 	@printf '           WHAT=election|once|locks|shards SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors|deputies|year LEAVE_OUT=… CONTROL=… (simulate)\n'
 	@printf '           ARGS=… (demo, check, test, bench, bench-locks, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
@@ -133,6 +133,10 @@ search-locks: ## Search all states of two processes and one lock, within bounds 
 search-deputy: ## Search all states of a leader, its deputy and one lock, within bounds (ONLY=row: one bound; CONTROL=free-when-sent)
 	@cargo run --quiet --locked --profile simulate --package deputy-proof --bin search-deputy $(if $(CONTROL),--features sabotage) -- \
 	  $(if $(ONLY),--only '$(ONLY)') $(if $(CONTROL),--control '$(CONTROL)')
+
+.PHONY: fuzz
+fuzz: ## Fuzz the leader port's HTTP framing, each fuzzer for DURATION (10m); ONLY=requests|responses|frames: one fuzzer
+	@scripts/fuzz.sh '$(DURATION)' $(ONLY)
 
 .PHONY: mutants
 mutants: ## Change the core in small ways, and list the changes that its tests miss (SHARD=0/40: one part; ARGS='--file rules.rs')

@@ -23,7 +23,7 @@ done < <(git ls-files --cached --others --exclude-standard -- scripts packaging 
 check_rust() {
   check "formatting" cargo fmt --all --check
   check "clippy, with the switches tests use" \
-    cargo clippy --workspace --all-targets --locked --features sabotage --quiet -- -D warnings
+    cargo clippy --workspace --all-targets --locked --features sabotage,fuzz/program --quiet -- -D warnings
   # CONTRIBUTING.md allows `cargo test` without that feature, so the code must compile without it, too.
   check "clippy, without those switches" cargo clippy --workspace --all-targets --locked --quiet -- -D warnings
   check "no circle of imports" scripts/check_imports.py

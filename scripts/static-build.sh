@@ -100,7 +100,7 @@ dependencies() {
       sources+=("$(dirname "$manifest")/$source")
     done < <(sed -n 's/^path *= *"\(.*\.rs\)"$/\1/p' "$manifest")
   done
-  for manifest in {base,core,packaging,stores}/Cargo.toml {benches,examples,tests}/*/Cargo.toml; do sources+=("${manifest%Cargo.toml}src/lib.rs"); done
+  for manifest in {base,core,framing,packaging,stores}/Cargo.toml {benches,examples,tests}/*/Cargo.toml; do sources+=("${manifest%Cargo.toml}src/lib.rs"); done
   for source in "${sources[@]}"; do
     mkdir -p "$(dirname "$source")"
     echo '#![allow(dead_code, missing_docs)] fn main() {}' >"$source"
@@ -110,7 +110,7 @@ dependencies() {
   cargo clean --quiet --release --locked --package bellwether --package bellwether-base --package bellwether-core \
     --package bellwether-stores --target "$(triple_of "$1")"
   # The other empty sources stay: cargo wants every source that a manifest names, even if it does not build it.
-  rm -r src base/src core/src stores/src
+  rm -r src base/src core/src framing/src stores/src
 }
 
 binary() {

@@ -16,6 +16,7 @@ jobs:
         include:
           - {target: advisories, runner: ubuntu-24.04}
           - {target: soak DURATION=2h, runner: ubuntu-24.04}
+          - {target: fuzz DURATION=15m, runner: ubuntu-24.04}
           - {target: dist, runner: ubuntu-24.04}
           - {target: dist, runner: ubuntu-24.04-arm}
           - {target: image IMAGE_BUILDER='docker build --platform linux/arm64', runner: ubuntu-24.04}
