@@ -66,11 +66,12 @@ impl ApiServer {
     pub fn requests(&self, namespace: &str) -> Result<Vec<LoggedRequest>> {
         let log = fs::read_to_string(self.path(FILE)).context("there is no audit log")?;
         let mut requests = Vec::new();
-        // The last line may be incomplete.
-        for line in log.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
+        let account = format!("system:serviceaccount:{namespace}:");
+        // The last line may be incomplete. Most lines belong to other tests, and parsing them is slow.
+        for line in log.split_inclusive('\n').filter(|line| line.ends_with('\n') && line.contains(&account)) {
             requests.extend(LoggedRequest::of(&serde_json::from_str(line)?));
         }
-        requests.retain(|request| request.user.starts_with(&format!("system:serviceaccount:{namespace}:")));
+        requests.retain(|request| request.user.starts_with(&account));
         Ok(requests)
     }
 }

@@ -15,7 +15,7 @@ use crate::certificates::Issued;
 use crate::ports::free_loopback_address;
 use crate::process::{Process, children_of, stat_of};
 use crate::tools::run_command;
-use crate::{Proxy, secrets, wait_for};
+use crate::{Proxy, Wait, secrets, wait_for};
 
 mod data;
 mod folder;
@@ -181,7 +181,7 @@ impl Postgres {
     /// # Errors
     /// When it fails, or does not in time.
     pub fn wait_until(&self, query: &str) -> Result<()> {
-        wait_for(query, || Ok(self.sql(query)? == "t"))
+        Wait::SELDOM.until(query, || Ok(self.sql(query)? == "t"))
     }
 
     /// Creates a user that may only connect. No sidecar may print its password.
