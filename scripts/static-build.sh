@@ -108,7 +108,7 @@ dependencies() {
   build "$1"
   # Cargo compares time stamps, and the real sources may be older than what was built from the empty ones.
   cargo clean --quiet --release --locked --package bellwether --package bellwether-base --package bellwether-core \
-    --package bellwether-stores --target "$(triple_of "$1")"
+    --package bellwether-framing --package bellwether-stores --target "$(triple_of "$1")"
   # The other empty sources stay: cargo wants every source that a manifest names, even if it does not build it.
   rm -r src base/src core/src framing/src stores/src
 }
