@@ -112,10 +112,10 @@ fn a_version_can_be_published_again_but_not_with_another_image() -> Result<()> {
 fn a_registry_that_is_slow_to_find_what_it_has_accepted_gets_the_whole_release() -> Result<()> {
     let (registry, programs) = (Registry::start()?, TempDir::new()?);
     // Each command that reads back what was just pushed fails the first time.
-    for (name, commands) in [("helm-4", "push"), ("crane", "index | digest")] {
+    for (name, commands) in [("helm-4", "push,*"), ("crane", "index,* | digest,localhost:*")] {
         let real = tools::program(name)?;
         let script = format!(
-            "#!/bin/sh\ncase $1 in {commands}) if mkdir \"$0.$1\" 2>/dev/null; then exit 1; fi ;; esac\n\
+            "#!/bin/sh\ncase $1,$2 in {commands}) if mkdir \"$0.$1\" 2>/dev/null; then exit 1; fi ;; esac\n\
              exec '{}' \"$@\"\n",
             real.display()
         );
