@@ -47,8 +47,8 @@ struct Age {
 pub(super) struct Situation<'a> {
     pub(super) settings: &'a LockSettings,
     pub(super) has_watch: bool,
-    /// A member of this process has fewer shards than its quota.
-    pub(super) lacks_shards: bool,
+    /// A member of this process stays below its quota even if all its claims succeed.
+    pub(super) has_room: bool,
     /// A member of this process waits for another member to release a shard.
     pub(super) awaits_release: bool,
     /// Since when another process has not claimed the free shards of its share.
@@ -91,7 +91,7 @@ impl Schedule {
     }
 
     pub(super) fn shards_due(&self, situation: Situation<'_>) -> Instant {
-        let Situation { settings, has_watch, lacks_shards, awaits_release, oldest_lag } = situation;
+        let Situation { settings, has_watch, has_room, awaits_release, oldest_lag } = situation;
         let (renewal, poll) = (settings.timings.keepalive_interval(), settings.store.limits.poll_interval);
         let patience = self.patience(situation);
         let interval = if awaits_release && !has_watch {
@@ -102,7 +102,7 @@ impl Schedule {
             renewal
         };
         // One read checks the result of a change. Each further change puts it off, so it does not slow down a rollout.
-        let quiet = if lacks_shards {
+        let quiet = if has_room {
             // The plan may be wrong, and this process must find that out before the others doubt it.
             poll.min(patience / 2)
         } else if self.has_death {
@@ -161,7 +161,7 @@ impl Schedule {
 
     /// A read that replaces an outdated table only begins the moves, so another one must check their result.
     pub(super) fn on_shards_read_sent(&mut self, now: Instant) {
-        self.changed_at.take_if(|_| self.shards.outdated_at.is_none());
+        self.changed_at.take_if(|_| self.shards.outdated_at.is_none_or(|at| now < at));
         (self.shards, self.has_death) = (Age { read_at: now, outdated_at: None }, false);
         self.pace.on_read(now);
     }

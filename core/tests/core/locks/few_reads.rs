@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use bellwether_core::locks::{Answer, LockEvent, Operation, Space};
+use bellwether_core::locks::{Answer, Failure, LockEvent, Operation, Space};
 use bellwether_core::model::StoreKind;
 
-use super::stage::{Life, SECOND, Stage, WITHOUT_EXPIRY, Watch, list, reads_shards};
+use super::stage::{LEASE, Life, Route, SECOND, Stage, WITHOUT_EXPIRY, Watch, list, reads_shards};
 
 const OF: u16 = 60;
 /// Each process reads all shards once after a change. The end of a session that has left is a change too.
@@ -51,10 +51,10 @@ fn three_members(kind: StoreKind, watch: Watch) -> Stage {
 
 /// Reads of shards, and claims of shards that failed.
 fn wasted_calls(stage: &Stage) -> usize {
-    let failed = stage.calls.iter().filter(|(_, operation, outcome)| {
-        matches!(operation, Operation::Claim(slot, _) if slot.name.space() == Space::Shards)
-            && *outcome == Ok(Answer::Conflict)
-    });
+    let failed = stage
+        .calls
+        .iter()
+        .filter(|(_, operation, outcome)| claims_shard(operation) && *outcome == Ok(Answer::Conflict));
     stage.count(reads_shards) + failed.count()
 }
 
@@ -123,5 +123,46 @@ fn a_leave_is_followed_by_no_read_of_shards_while_a_rollout_goes_on() {
         leave(&mut stage);
         stage.play(SECOND * 2);
         assert_eq!(wasted_calls(&stage), 0, "{kind:?}");
+    }
+}
+
+fn claims_shard(operation: &Operation) -> bool {
+    matches!(operation, Operation::Claim(slot, _) if slot.name.space() == Space::Shards)
+}
+
+#[test]
+fn refused_claims_cause_no_loop_of_reads_and_do_not_stop_the_sweep() {
+    for kind in StoreKind::ALL {
+        let mut stage = three_members(kind, Watch::Works);
+        stage.tell(2, LockEvent::Stop);
+        stage.play_with(LEASE * 24, |_, _, call| {
+            if claims_shard(&call.operation) {
+                Route::Ends(Err(Failure::Refused("quota".into())))
+            } else {
+                Route::Arrives
+            }
+        });
+        // In these 360 s, each of the two members reads once per renewal, and a few times whenever it doubts the other.
+        let reads = stage.count(reads_shards);
+        assert!(reads <= 360, "{kind:?}: {reads}");
+        let sweeps = stage.count(|it| matches!(it, Operation::ListClaims(_)));
+        assert!(sweeps > 0 || kind == StoreKind::Etcd, "{kind:?}");
+        balance(&mut stage, 0..2);
+    }
+}
+
+#[test]
+fn slow_claims_cause_no_read_of_shards() {
+    for kind in StoreKind::ALL {
+        let mut stage = Stage::new(kind, 1);
+        stage.join(0, list(4, REST));
+        stage.play_until(|stage| stage.count(reads_shards) > 0);
+        for _ in 0..4 {
+            let mut arrivals = 0..1;
+            stage.play_with(SECOND * 2 / 3, |_, _, call| {
+                Route::delayed_if(claims_shard(&call.operation) && arrivals.next().is_none())
+            });
+        }
+        assert_eq!((stage[0].shards.len(), stage.count(reads_shards)), (4, 1), "{kind:?}");
     }
 }

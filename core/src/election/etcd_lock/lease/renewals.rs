@@ -186,7 +186,7 @@ impl Renewals {
         streams
     }
 
-    /// When the next renewal, hedge or timeout is due. `until` is not included.
+    /// When the next renewal, hedge or timeout is due.
     pub fn deadline(&self, attempt_timeout: Duration) -> Option<Instant> {
         let overdue = self.attempts.iter().map(|attempt| attempt.sent.boot.after(attempt_timeout));
         let start = if self.attempts.is_empty() { Some(self.renew_at) } else { self.hedge_at };

@@ -26,7 +26,7 @@ impl Campaign {
         self.claim_delay.get_or_insert_with(|| random.between(least, most));
     }
 
-    /// Each holder is followed by another delay, so that the same standby does not always claim first.
+    /// A new delay is drawn for each holder, so that the same standby does not always claim first.
     pub const fn on_holder_changed(&mut self) {
         self.claim_delay = None;
     }

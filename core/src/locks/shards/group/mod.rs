@@ -94,8 +94,8 @@ impl Group {
     }
 
     /// Whether shards are moving, or have moved a moment ago.
-    pub(super) fn is_changing(&self) -> bool {
-        self.schedule.has_unchecked_change() || self.members.values().any(Member::lacks_shards)
+    pub(super) const fn is_changing(&self) -> bool {
+        self.schedule.has_unchecked_change()
     }
 
     pub(super) fn has_members(&self) -> bool {

@@ -102,7 +102,7 @@ impl Group {
             let quota = quota(place, places.len(), self.of.into());
             let is_new = has_changed || quota != member.quota;
             member.set_quota(turn, quota, places.weights[place]);
-            if is_new && member.lacks_shards() {
+            if is_new && member.shards.len() < quota {
                 member.awaited.clear();
                 needs_shards = true;
             }

@@ -87,7 +87,7 @@ impl Group {
         Situation {
             settings: &turn.cx.settings,
             has_watch: turn.cx.watch.has_begun(),
-            lacks_shards: self.members.values().any(Member::lacks_shards),
+            has_room: self.members.values().any(Member::has_room),
             awaits_release: self.members.values().any(|member| !member.awaited.is_empty()),
             oldest_lag: self.doubts.oldest_lag(),
         }

@@ -90,8 +90,9 @@ impl Member {
         !self.shards.is_empty() || !self.stopping.is_empty()
     }
 
-    pub fn lacks_shards(&self) -> bool {
-        self.shards.len() < self.quota
+    /// Whether its quota allows another claim.
+    pub fn has_room(&self) -> bool {
+        self.shards.len() + self.claiming.len() < self.quota
     }
 
     /// When the member may join, or must leave its shards to healthy members.
@@ -119,7 +120,7 @@ impl Member {
         if let Admission::Admitted(membership) = self.admission
             && self.awaited.contains(&index)
             && let slot = self.group.shards().slot(index)
-            && self.shards.len() + self.claiming.len() < self.quota
+            && self.has_room()
             && turn.progress(&slot) == Progress::Nothing
         {
             self.awaited.remove(&index);
@@ -169,7 +170,8 @@ impl Member {
         }
     }
 
-    /// Leaves the shards above this number out of its answers, those that [`assign`](super::assign) expects.
+    /// Leaves the shards above the quota out of its answers. It keeps those with the highest weights, as the plans of all
+    /// processes assume.
     pub fn set_quota(&mut self, turn: &mut Turn<'_>, quota: usize, weights: Weights) {
         self.quota = quota;
         if self.shards.len() >= quota {
