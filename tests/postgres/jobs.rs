@@ -1,10 +1,31 @@
 //! `bellwether once` with its records in PostgreSQL.
 
+use std::fs;
+
 use anyhow::Result;
 use support::postgres::{Postgres, USER, url_of};
 use support::{Sidecar, wait_for};
 
 use crate::harness::{once, sidecar};
+
+#[test]
+fn one_of_many_starts_runs_the_job_although_all_must_create_the_table() -> Result<()> {
+    let (server, folder) = (Postgres::start()?, tempfile::tempdir()?);
+    let run = ["--every", "24h", "--", "sh", "-c", "echo >> runs"];
+    let start = |identity| once(&server.url(), identity, &run).current_dir(folder.path()).spawn();
+    let runs = || fs::read(folder.path().join("runs")).map(|runs| runs.len());
+    for start in ["a", "b", "c", "d", "e", "f"].map(start) {
+        let ended = start?.wait_with_output()?;
+        assert!(ended.status.success(), "{ended:?}");
+    }
+    assert_eq!(runs()?, 1);
+    assert_eq!(server.sql("SELECT job, record->>'state' FROM bellwether")?, "report|ended");
+
+    assert!(once(&server.url(), "a", &["--forget"]).output()?.status.success());
+    assert!(start("b")?.wait()?.success());
+    assert_eq!(runs()?, 2);
+    Ok(())
+}
 
 /// The control is the sidecar that has not seen the run.
 #[test]
