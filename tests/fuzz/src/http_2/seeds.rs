@@ -29,7 +29,10 @@ fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 pub fn connections() -> Vec<Vec<u8>> {
-    let mut seeds = vec![seed(0, &frame(HEADERS, END_HEADERS, 1, CONNECT))];
+    // The second frame has 512 bytes, each of which names a whole header in HPACK's static table.
+    let large_head = [frame(HEADERS, 0, 1, POST), vec![0, 2, 0, CONTINUATION, END_HEADERS, 0, 0, 0, 1]].concat();
+    let mut seeds =
+        vec![seed(0, &frame(HEADERS, END_HEADERS, 1, CONNECT)), long_seed(0, &large_head, b"\x90", 512, b"")];
     for (options, head) in [(0, POST), (FROM_SERVER, STATUS_200)] {
         let start = [SETTINGS, &frame(HEADERS, END_HEADERS, 1, head)].concat();
         let end = frame(DATA, END_STREAM, 1, b"");
