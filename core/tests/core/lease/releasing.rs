@@ -107,7 +107,7 @@ fn without_answers_a_process_ends_after_one_attempt_and_a_standby_sooner() {
     claiming.api.edit(|object| object.spec.holder = None);
     claiming.deliver_changes();
     claiming.pass(CLAIM_DELAY_MAX);
-    for (mut stage, millis) in [(LeaseCandidateTest::leader(), 2500), (claiming, 2500), (listed, 500)] {
+    for (stage, millis) in [(&mut LeaseCandidateTest::leader(), 2500), (&mut claiming, 2500), (&mut listed, 500)] {
         stage.event(Event::Stop);
         stage.settle_answers();
         stage.pass(MILLI * (millis - 1));
