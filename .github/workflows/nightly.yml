@@ -30,3 +30,9 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - run: sudo --preserve-env env "PATH=$PATH" make ${{ matrix.target }}
+      # A fuzzer's failure can be repeated only with the input that it has saved.
+      - if: failure() && startsWith(matrix.target, 'fuzz')
+        uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a  # v7.0.1
+        with:
+          name: fuzzer-input
+          path: target/fuzzers/*/*-*
