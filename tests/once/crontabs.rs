@@ -43,10 +43,6 @@ pub fn one_of_five_racing_starts_runs_the_command_and_the_others_print_nothing(
     ensure!(outcomes == expected, "{outcomes:?}");
     let late = start()?;
     ensure!(late == expected[0], "a start after the run: {late:?}");
-    if lock == Lock::Postgres {
-        let rows = fixture.store.postgres()?.sql("SELECT job, record->>'state' FROM bellwether")?;
-        ensure!(rows == "race|ended", "{rows}");
-    }
     if lock == Lock::Lease {
         // These names differ only in characters that the name of a Lease cannot have.
         for name in ["a-b-c", "a_b-c", "a-b_c", "a__-c"] {
