@@ -280,7 +280,7 @@ impl Session {
         }
         let answer = match result {
             Ok(answer) => answer,
-            Err(failure) => return self.on_failure(now.boot, &operation, failure),
+            Err(failure) => return self.on_failure(now.boot, (&operation, sent.boot), failure),
         };
         if let (Operation::OpenSession(..) | Operation::Peer(RenewSession(..)), Answer::Written(_)) =
             (&operation, &answer)
@@ -354,7 +354,12 @@ impl Session {
         Change::Opened(self.open.insert(open).id)
     }
 
-    fn on_failure(&mut self, now: Instant, operation: &Operation, failure: Failure) -> Option<Change> {
+    fn on_failure(
+        &mut self,
+        now: Instant,
+        (operation, sent): (&Operation, Instant),
+        failure: Failure,
+    ) -> Option<Change> {
         if let Operation::EndSession(..) = operation {
             // It expires by itself.
             self.open = None;
@@ -368,7 +373,9 @@ impl Session {
         }
         // The locks must be written on a new server before their right ends.
         if failure != Failure::OtherServer {
-            self.pause_until = now.after(failure.pause());
+            // The pause only limits the rate of calls. A call that has timed out has already taken longer, and the
+            // session needs the rest of its right for the next attempt.
+            self.pause_until = sent.after(failure.pause());
         }
         let (Failure::Refused(why), None) = (failure, &self.open) else { return None };
         self.must_reopen = false;

@@ -182,3 +182,14 @@ fn a_process_that_stops_does_not_wait_for_a_store_that_is_away() {
         assert!(stage.play_until(|stage| stage[0].life == Life::Exited) < LEASE * 2, "{kind:?}");
     }
 }
+
+/// With a short lease, a pause on top of the timeout would use up the time that is left for the next renewal.
+#[test]
+fn a_renewal_is_retried_at_once_after_a_timeout_but_not_after_a_quick_failure() {
+    for kind in StoreKind::ALL {
+        let (mut stage, _) = Stage::held(kind, 1);
+        stage.play_with(LEASE / 2, |_, _, call| Route::delayed_if(is_renewal(&call.operation)));
+        stage.play_with(SECOND / 10, |_, _, call| Route::lost_if(is_renewal(&call.operation)));
+        assert_eq!(stage.count(is_renewal), 2, "{kind:?}");
+    }
+}
