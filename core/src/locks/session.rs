@@ -373,9 +373,10 @@ impl Session {
         }
         // The locks must be written on a new server before their right ends.
         if failure != Failure::OtherServer {
-            // The pause only limits the rate of calls. A call that has timed out has already taken longer, and the
-            // session needs the rest of its right for the next attempt.
-            self.pause_until = sent.after(failure.pause());
+            // A call that has timed out has used up its pause, and the next attempt needs the rest of the right. Former
+            // sessions get their keep-alives only between these calls, so they need the whole pause.
+            let from = if self.formers.newest().is_some() { now } else { sent };
+            self.pause_until = from.after(failure.pause());
         }
         let (Failure::Refused(why), None) = (failure, &self.open) else { return None };
         self.must_reopen = false;

@@ -109,6 +109,21 @@ fn in_a_full_etcd_the_answers_end_and_the_terms_resume_when_it_has_room() {
     assert!(has_moved(&stage, &shards));
 }
 
+/// With a slow disk, etcd still responds to keep-alives while its writes time out.
+#[test]
+fn the_old_session_is_kept_alive_while_each_attempt_to_replace_it_times_out() {
+    let ((mut stage, shards), mut round_trips) = (after_election(4), 0);
+    stage.play_with(LEASE * 2, |_, _, call| {
+        if !matches!(call.operation, Operation::Expiry(ReplaceSession { .. })) {
+            return Route::Arrives;
+        }
+        round_trips += 1;
+        if round_trips % 50 == 0 { Route::Lost } else { Route::Delayed }
+    });
+    stage.play(LEASE);
+    assert!(has_moved(&stage, &shards));
+}
+
 #[test]
 fn shards_that_cannot_move_do_not_stay_taken() {
     let (mut stage, _) = after_election(4);
