@@ -70,7 +70,9 @@ fn check(case: &Case, terms: Option<Terms>) -> usize {
             break;
         };
         assert_eq!(split.consumed, whole.consumed, "the end of the message depends on the reads");
-        if let (Ok(sent), Some(forwarded)) = (sent, readable(forwarded)) {
+        let forwarded = readable(forwarded);
+        if let Ok(sent) = sent {
+            let forwarded = forwarded.expect("a valid target stays valid");
             assert_eq!(case.bytes.len() - whole.consumed, sent.unread, "hyper finds another end of {sent:?}");
             assert_same(&sent, &forwarded, terms.is_none_or(|terms| !terms.is_http_10));
             compared += 1;
