@@ -75,4 +75,4 @@ JSON
 )
 # `crane pull` would name the image after the registry.
 run_crane mutate "$image" --tag "$(full_name "$name")" --output "$work/image.tar"
-mv "$work/image.tar" "$archive"
+mv --no-target-directory "$work/image.tar" "$archive"
