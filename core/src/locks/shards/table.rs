@@ -4,6 +4,8 @@
 //! member acquires what is planned for it. When a member leaves, the others can then plan again without a read. A wrong
 //! assumption costs a failed claim or a short wait, and then a read.
 
+use std::collections::BTreeMap;
+
 use super::balance::assign;
 use super::places::{MemberId, Places};
 use crate::locks::calls::Claim;
@@ -63,6 +65,12 @@ impl Table {
             shard.stage = if shard.stage == Stage::Moving { Stage::Settled } else { Stage::Free };
             shard.claim = None;
         }
+    }
+
+    /// Whether a read shows a shard in a new term, although the watch has not reported the end of the last one.
+    pub(super) fn has_missed_release(&self, read: &BTreeMap<u16, Stored<Claim>>) -> bool {
+        let mut claims = self.shards().filter_map(|(index, shard)| shard.claim.as_deref().zip(read.get(&index)));
+        claims.any(|(known, found)| known.content.token != found.content.token)
     }
 
     /// Whether a plan for these members needs no read. A member that the table does not know may have acquired any shards.

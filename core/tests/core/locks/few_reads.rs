@@ -85,6 +85,24 @@ fn a_member_that_hears_of_no_release_reads_before_the_next_renewal() {
     }
 }
 
+/// The first member releases the share of the second, and takes it back before the second reads again. With unlucky
+/// intervals, that would repeat for as long as the watch is silent.
+#[test]
+fn a_silent_watch_is_replaced_when_a_shard_has_a_new_term_without_a_reported_release() {
+    for kind in StoreKind::ALL {
+        let mut stage = Stage::new(kind, 1);
+        let first = stage.start(SECOND * 3);
+        stage.take(0, "n");
+        stage.join(first, list(OF, SECOND));
+        balance(&mut stage, first..first + 1);
+        stage.join(0, list(OF, REST));
+        stage.play_with(SECOND, |_, _, call| Route::delayed_if(matches!(call.operation, Operation::Release(..))));
+        stage[0].is_watching = false;
+        stage.play(LEASE);
+        assert_eq!((stage[0].is_watching, stage.shares()), (true, [usize::from(OF / 2); 2]), "{kind:?}");
+    }
+}
+
 #[test]
 fn a_new_replica_does_not_list_all_claims_while_a_rollout_goes_on() {
     for kind in StoreKind::ALL {

@@ -42,6 +42,9 @@ impl Group {
         let own = read.claims.extract_if(.., |_, claim| turn.cx.is_own(claim.content.by.session));
         let own: BTreeSet<_> = own.map(|(index, _)| index).collect();
         read.claims.retain(|index, _| !read.released.contains(index));
+        if self.table.has_missed_release(&read.claims) {
+            turn.cx.effects.extend(turn.cx.watch.on_missed_release(now));
+        }
         let holders = self.holders(turn, &read);
         self.count_unowned(turn, &holders, &own);
         self.follow_sessions(turn, read.claims.values().map(|claim| claim.content.by.session).collect());
