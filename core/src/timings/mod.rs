@@ -33,6 +33,12 @@ const HEDGE_DELAY_MAX: Duration = Duration::from_millis(500);
 /// so each second here is one less that the leader outlasts.
 const KEEPALIVE_INTERVAL_DEFAULT_MAX: Duration = Duration::from_secs(10);
 
+/// The default of `--keepalive-interval`.
+#[must_use]
+pub fn default_keepalive_interval(lease_ttl: Duration, wants_deputy: bool) -> Duration {
+    (lease_ttl / 3).min(if wants_deputy { KEEPALIVE_INTERVAL_DEFAULT_MAX } else { Duration::MAX })
+}
+
 /// What the user set. `None`: the default, which for most timings follows from the lease TTL.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TimingsRequest {
@@ -108,7 +114,7 @@ impl Timings {
     pub fn new(request: TimingsRequest) -> Result<Self, Vec<TimingFault>> {
         let lease_ttl = request.lease_ttl.unwrap_or(LEASE_TTL_DEFAULT);
         let with_deputy = |most: Duration| request.failover_time.map_or(Duration::MAX, |_| most);
-        let keepalive_default = (lease_ttl / 3).min(with_deputy(KEEPALIVE_INTERVAL_DEFAULT_MAX));
+        let keepalive_default = default_keepalive_interval(lease_ttl, request.failover_time.is_some());
         let mut timings = Self {
             lease_ttl,
             keepalive_interval: request.keepalive_interval.unwrap_or(keepalive_default),

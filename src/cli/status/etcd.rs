@@ -8,8 +8,9 @@ use crate::stores::contract::{ElectionName, ElectionSnapshot};
 use crate::timestamps::seconds;
 
 pub fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> StatusReport {
-    let ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining, warnings } =
-        snapshot;
+    let ElectionSnapshot {
+        lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining, warnings, ..
+    } = snapshot;
     let holder = lock.as_ref().and_then(|lock| registered(lock, &candidates));
     let record = holder.and_then(|holder| holder.record.as_ref());
     let complete = u64::try_from(candidates.len()).is_ok_and(|listed| listed >= candidates_total);
@@ -112,6 +113,7 @@ mod tests {
             candidates_total: 3,
             revision: Revision(20),
             lock_lease_remaining: Some(Duration::from_secs(9)),
+            lock_lease: Some(Duration::from_secs(15)),
             warnings: Vec::new(),
         }
     }

@@ -77,7 +77,7 @@ fn report(store: &StoreDescription, election: ElectionState, now: WallTime) -> S
     };
     let mut report = match lock {
         Ok(LockState::Keys(keys)) => etcd::report(&name, &place, keys),
-        Ok(LockState::Record { record, holder_has_gone }) => record::report(empty, &record, holder_has_gone, now),
+        Ok(LockState::Record { record, holder_has_gone, .. }) => record::report(empty, &record, holder_has_gone, now),
         Ok(LockState::Missing) => empty,
         Err(error) => StatusReport { notes: vec![format!("the lock cannot be read: {error}")], ..empty },
     };

@@ -3,6 +3,7 @@
 mod claims;
 mod description;
 mod error;
+mod holder;
 mod records;
 mod survey;
 
@@ -16,6 +17,7 @@ use futures_util::future::BoxFuture;
 pub use self::claims::{Answers, Claims, ClaimsUser, Releases, alone};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
 pub use self::error::StoreError;
+pub use self::holder::{LockHolder, RenewalSign};
 pub use self::records::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, WritePurpose};
 pub use self::survey::{
     ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope, Surveyor,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{ElectionName, NamedRecord, StoreCall, StoreError};
 use crate::election::SharedRecord;
 use crate::election::etcd::{CandidateKey, LockKey};
-use crate::ids::Revision;
+use crate::ids::{Revision, Server};
 
 /// Nobody reads a longer list, and in etcd each election costs three calls.
 pub const ELECTIONS_LISTED_MAX: usize = 1000;
@@ -89,6 +89,10 @@ pub enum LockState {
         record: Box<SharedRecord>,
         /// The store knows that the holder's process has ended.
         holder_has_gone: bool,
+        /// At least this time has passed since the last renewal, by the store's clock. `None` if the store does not say.
+        unrenewed_for: Option<Duration>,
+        /// The server that has responded. If another server wrote the record, candidates wait before they claim it.
+        server: Server,
     },
     /// There is no shared record.
     Missing,
@@ -96,8 +100,8 @@ pub enum LockState {
 
 impl LockState {
     /// The lock in a store that knows nothing about processes.
-    pub(crate) fn of(record: SharedRecord) -> Self {
-        Self::Record { record: Box::new(record), holder_has_gone: false }
+    pub(crate) fn of(record: SharedRecord, unrenewed_for: Option<Duration>, server: Server) -> Self {
+        Self::Record { record: Box::new(record), holder_has_gone: false, unrenewed_for, server }
     }
 }
 
@@ -117,6 +121,8 @@ pub struct ElectionSnapshot {
     /// How long the lock stays without another keep-alive, in whole seconds. `None` if there is no lock, if it has no
     /// lease, or if the lease has just expired.
     pub lock_lease_remaining: Option<Duration>,
+    /// The TTL with which that lease was granted.
+    pub lock_lease: Option<Duration>,
     /// One sentence for each sign that the lock key is also used with the other `--lock`.
     pub warnings: Vec<String>,
 }

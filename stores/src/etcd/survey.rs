@@ -189,9 +189,9 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
         return Err(call_error(CallErrorKind::Other, message));
     }
     let candidates_total = candidates_total.saturating_sub(drop_second_keys(&mut candidates));
-    let lock_lease_remaining = match lock.as_ref().and_then(|lock| lock.lease) {
-        Some(lease) => remaining_ttl(&mut client, lease).await?,
-        None => None,
+    let (lock_lease, lock_lease_remaining) = match lock.as_ref().and_then(|lock| lock.lease) {
+        Some(lease) => lease_times(&mut client, lease).await?.unzip(),
+        None => (None, None),
     };
     let (lock_key, revision) = (keys.lock_name(&candidates), answer.header.revision);
     // The record of a job is neither a candidate nor the lock.
@@ -210,10 +210,24 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
     }
     let candidates = candidates.into_iter().filter(|key| as_job(key).is_none());
     let candidates = candidates.map(|key| CandidateKey { identity: key.owner().clone(), ..key }).collect();
-    Ok(ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining, warnings })
+    Ok(ElectionSnapshot {
+        lock_key,
+        lock,
+        candidates,
+        candidates_total,
+        revision,
+        lock_lease_remaining,
+        lock_lease,
+        warnings,
+    })
 }
 
-async fn remaining_ttl(client: &mut etcd_client::Client, lease: LeaseId) -> Result<Option<Duration>, CallError> {
+/// The granted and the remaining TTL. etcd reports a granted TTL of 0 for a lease that it has revoked.
+async fn lease_times(
+    client: &mut etcd_client::Client,
+    lease: LeaseId,
+) -> Result<Option<(Duration, Duration)>, CallError> {
     let response = client.lease_time_to_live(lease.0, None).await.map_err(|error| from_client_error(&error))?;
-    Ok(u64::try_from(response.ttl()).ok().map(Duration::from_secs))
+    let seconds = |ttl: i64| Duration::from_secs(ttl.try_into().unwrap_or(0));
+    Ok((response.granted_ttl() > 0).then(|| (seconds(response.granted_ttl()), seconds(response.ttl()))))
 }

@@ -13,9 +13,11 @@ use super::location::Location;
 use super::names::Names;
 use super::threads::Threads;
 use super::{life, record, records};
+use crate::clock;
 use crate::contract::{
     ELECTIONS_LISTED_MAX, ElectionName, ElectionState, LockState, StoreCall, StoreError, Survey, SurveyScope, Surveyor,
 };
+use crate::ids::Server;
 
 pub(super) struct FolderSurveyor {
     location: Arc<Location>,
@@ -81,7 +83,9 @@ fn read_lock(folder: &Folder<'_>, names: &Names) -> Result<LockState, FolderFaul
     };
     let record = record::parse(&content).map_err(|why| folder.fault(&file, &why.to_string()))?;
     let holder_has_gone = record.holder().is_some_and(|holder| life::has_gone(folder, names, holder));
-    Ok(LockState::Record { record: Box::new(record), holder_has_gone })
+    // The holder runs on this machine, so it has the same clock.
+    let unrenewed_for = record.spec.renewed.map(|renewed| clock::now().wall.since(renewed));
+    Ok(LockState::Record { record: Box::new(record), holder_has_gone, unrenewed_for, server: Server::ONLY })
 }
 
 /// Another program's file can have the name of a lock, such as `package.lock.json`.

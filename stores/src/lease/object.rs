@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -107,6 +108,14 @@ pub(super) fn read(object: &DynamicObject) -> Result<SharedRecord, ApiFault> {
         },
         note: note.map_or_else(RecordNote::default, |text| read_note(text)),
     })
+}
+
+/// The API server notes by its own clock when each writer has last changed its fields. Other tools change other fields.
+pub(super) fn renewed_at(object: &DynamicObject) -> Option<Timestamp> {
+    let renewals = object.managed_fields().iter().filter(|entry| {
+        entry.fields_v1.as_ref().is_some_and(|fields| fields.0.pointer("/f:spec/f:renewTime").is_some())
+    });
+    renewals.filter_map(|entry| Some(entry.time.as_ref()?.0)).max()
 }
 
 /// Reads the annotation. Text that cannot be read comes from another program and counts as empty.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::{DynamicObject, ListParams};
 
@@ -13,12 +14,15 @@ use super::error::{LeaseError, LeaseUser};
 use super::object::{self, NOTE_KEY};
 use super::records::{self, ELECTION_LABEL, record_in};
 use crate::contract::{ElectionName, ElectionState, LockState, StoreCall, StoreError, Survey, SurveyScope, Surveyor};
+use crate::ids::Server;
 use crate::kubernetes::ApiCode;
 
 /// As in kubectl.
 const PAGE_OBJECTS_MAX: u32 = 500;
 /// Each node has a Lease, and a cluster has at most 5,000 nodes. This leaves room for 15,000 others.
 const PAGES_MAX: usize = 40;
+/// The API server gives its times in whole seconds.
+const CLOCK_STEP: Duration = Duration::from_secs(1);
 
 pub(super) struct LeaseSurveyor {
     leases: Leases,
@@ -58,8 +62,9 @@ async fn survey(leases: &Leases, scope: SurveyScope, timeout: Duration) -> Resul
 
 async fn one(leases: &Leases, timeout: Duration) -> Result<Survey, LeaseError> {
     let found = leases.within(timeout, leases.list_lock()).await?;
+    let now = leases.server_clock().await?.at_last_answer();
     let mut election = without_objects(leases.config.election.clone(), &leases.config.name);
-    election.lock = found.items.first().map_or(Ok(LockState::Missing), lock_in);
+    election.lock = found.items.first().map_or(Ok(LockState::Missing), |object| lock_in(object, now));
     let of_jobs = leases.for_user(LeaseUser::Jobs);
     election.records = of_jobs.within(timeout, records::list(&of_jobs)).await.map_err(StoreError::from);
     Ok(Survey { elections: vec![election], ..Survey::default() })
@@ -70,8 +75,11 @@ async fn all(leases: &Leases, timeout: Duration) -> Result<Survey, LeaseError> {
     let mut found: BTreeMap<(String, String), ElectionState> = BTreeMap::new();
     // Named locks can have thousands of Leases.
     let mut params = ListParams::default().labels(&format!("!{SESSION_LABEL}")).limit(PAGE_OBJECTS_MAX);
+    // All pages show the objects as they were at the time of the first page.
+    let mut now = None;
     for _ in 0..PAGES_MAX {
         let page = leases.within(timeout, leases.list(&params)).await?;
+        now = now.or(leases.server_clock().await?.at_last_answer());
         for object in &page.items {
             let record = record_in(object);
             if record.is_none() && !object.annotations().contains_key(NOTE_KEY) {
@@ -86,7 +94,7 @@ async fn all(leases: &Leases, timeout: Duration) -> Result<Survey, LeaseError> {
                     records.push(record);
                     election.name.name = object.labels().get(ELECTION_LABEL).cloned().unwrap_or(lease);
                 }
-                (None, _) | (_, Err(_)) => election.lock = lock_in(object),
+                (None, _) | (_, Err(_)) => election.lock = lock_in(object, now),
             }
         }
         params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
@@ -102,6 +110,10 @@ fn without_objects(name: ElectionName, lease: &str) -> ElectionState {
     ElectionState { name, kind: "lease", place, lock: Ok(LockState::Missing), records: Ok(Vec::new()) }
 }
 
-fn lock_in(object: &DynamicObject) -> Result<LockState, StoreError> {
-    object::read(object).map(LockState::of).map_err(|fault| StoreError::Refused(fault.message))
+/// `now` is the API server's time.
+fn lock_in(object: &DynamicObject, now: Option<Timestamp>) -> Result<LockState, StoreError> {
+    let record = object::read(object).map_err(|fault| StoreError::Refused(fault.message))?;
+    let passed = now.zip(object::renewed_at(object)).map(|(now, renewed)| now.duration_since(renewed));
+    let unrenewed_for = passed.map(|passed| Duration::try_from(passed).unwrap_or_default().saturating_sub(CLOCK_STEP));
+    Ok(LockState::of(record, unrenewed_for, Server::ONLY))
 }

@@ -32,11 +32,19 @@ pub(super) struct Row {
     pub(super) epoch: Option<u64>,
     pub(super) term: Option<i64>,
     pub(super) record: Value,
+    /// The server's clock in milliseconds. Only [`Rows::of_elections`] reads it.
+    read_at: Option<i64>,
 }
 
 impl Row {
     pub(super) fn version(&self) -> Version {
         Version { uid: Uid(self.uid.as_str().into()), number: Revision(self.version), written_on: self.written_on() }
+    }
+
+    /// How long before the read the row was last renewed, at least. A version contains the server's clock.
+    pub(super) fn unrenewed_for(&self) -> Option<Duration> {
+        let renewed_at = self.version & ((1 << Server::CLOCK_BITS) - 1);
+        Some(Duration::from_millis((self.read_at? - renewed_at).try_into().unwrap_or(0)))
     }
 
     pub(super) fn written_on(&self) -> Server {
@@ -80,8 +88,8 @@ impl Rows {
         Ok(Answer { server, row: rows.pop() })
     }
 
-    async fn select(&self, select: &str, limit: Duration) -> Result<Vec<Row>, PostgresError> {
-        Ok(Statement::new(NO_PART, String::new(), select, Vec::new()).run(&self.link, Server::ONLY, limit).await?.1)
+    async fn select(&self, select: &str, limit: Duration) -> Result<(Server, Vec<Row>), PostgresError> {
+        Statement::new(NO_PART, String::new(), select, Vec::new()).run(&self.link, Server::ONLY, limit).await
     }
 
     pub(super) async fn read(&self, job: &str, limit: Duration) -> Result<Answer<Row>, PostgresError> {
@@ -172,16 +180,17 @@ impl Rows {
         scope: SurveyScope,
         most: usize,
         limit: Duration,
-    ) -> Result<Vec<Row>, PostgresError> {
+    ) -> Result<(Server, Vec<Row>), PostgresError> {
         let (all_namespaces, all_elections) = (scope == SurveyScope::Store, scope != SurveyScope::Election);
         let select = format!(
-            "SELECT to_json(r) AS row FROM {TABLE} r WHERE (namespace = $1 OR {all_namespaces})
+            "SELECT to_jsonb(r) || jsonb_build_object('read_at', s.clock) AS row FROM {TABLE} r, s
+             WHERE (namespace = $1 OR {all_namespaces})
              AND (election = $2 OR {all_elections}) AND election NOT LIKE '%/%'
              ORDER BY namespace, election, job LIMIT {most}"
         );
-        let mut rows = self.select(&select, limit).await?;
+        let (server, mut rows) = self.select(&select, limit).await?;
         rows.sort_by(|one, other| (&one.namespace, &one.election).cmp(&(&other.namespace, &other.election)));
-        Ok(rows)
+        Ok((server, rows))
     }
 
     pub(super) async fn jobs(&self, limit: Duration) -> Result<Vec<Row>, PostgresError> {
@@ -189,6 +198,6 @@ impl Rows {
             "SELECT to_json(r) AS row FROM {TABLE} r WHERE namespace = $1 AND election = $2 AND job <> ''
              ORDER BY job LIMIT {RECORDS_LISTED_MAX}"
         );
-        self.select(&select, limit).await
+        Ok(self.select(&select, limit).await?.1)
     }
 }

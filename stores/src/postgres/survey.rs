@@ -40,7 +40,7 @@ async fn survey(rows: &Rows, scope: SurveyScope, timeout: Duration) -> Result<Su
     let database = &rows.link.database;
     // A silent host must not use up the time of one that has answered.
     let limit = if database.settings.hosts.len() > 1 { timeout.saturating_add(COMPARISON_TIMEOUT) } else { timeout };
-    let rows = match rows.of_elections(scope, ROWS_MAX + 1, limit).await {
+    let (server, rows) = match rows.of_elections(scope, ROWS_MAX + 1, limit).await {
         Err(_) if database.known().lacks_table => {
             let note = if database.settings.schema.is_some() {
                 "the schema in the URL has no table bellwether; leave out ?schema= to look in the others"
@@ -52,14 +52,13 @@ async fn survey(rows: &Rows, scope: SurveyScope, timeout: Duration) -> Result<Su
         rows => rows?,
     };
     let election = |rows: &[Row]| {
-        let lock = rows.iter().find(|row| row.job.is_empty()).map(read_record).transpose();
+        let lock_in = |row| read_record(row).map(|record| LockState::of(record, row.unrenewed_for(), server));
+        let lock = rows.iter().find(|row| row.job.is_empty()).map_or(Ok(LockState::Missing), lock_in);
         ElectionState {
             name: ElectionName { namespace: rows[0].namespace.clone(), name: rows[0].election.clone() },
             kind: "postgres",
             place: database.settings.place(),
-            lock: lock
-                .map(|it| it.map_or(LockState::Missing, LockState::of))
-                .map_err(|it| StoreError::Refused(it.message)),
+            lock: lock.map_err(|it| StoreError::Refused(it.message)),
             records: Ok(rows.iter().filter_map(named).collect()),
         }
     };

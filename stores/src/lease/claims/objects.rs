@@ -2,7 +2,6 @@
 //!
 //! They have neither the annotation of an election nor the label of a job, so no version takes them for one.
 
-use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use serde_json::json;
@@ -13,6 +12,7 @@ use crate::formats::claim::{
 use crate::formats::epoch::{epoch_json, read_epoch};
 use crate::ids::{Epoch, Revision, Uid};
 use crate::kubernetes::ServerClock;
+use crate::lease::object::renewed_at;
 use crate::lease::{lease_resource, object};
 use crate::locks::{Claim, Claimant, Failure, LockName, SessionId, SessionRecord, Slot, Space};
 use crate::records::{Stored, Version};
@@ -211,14 +211,6 @@ pub(super) fn token(object: &DynamicObject) -> Result<Revision, Failure> {
 /// Only a finalizer keeps such an object. Nobody can take the deletion back.
 fn is_deleted(object: &DynamicObject) -> bool {
     object.metadata.deletion_timestamp.is_some()
-}
-
-/// The API server notes by its own clock when each writer has last changed its fields. Other tools change other fields.
-fn renewed_at(object: &DynamicObject) -> Option<Timestamp> {
-    let renewals = object.managed_fields().iter().filter(|entry| {
-        entry.fields_v1.as_ref().is_some_and(|fields| fields.0.pointer("/f:spec/f:renewTime").is_some())
-    });
-    renewals.filter_map(|entry| Some(entry.time.as_ref()?.0)).max()
 }
 
 fn writes(object: &DynamicObject) -> i64 {
