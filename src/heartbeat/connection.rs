@@ -1,16 +1,19 @@
 //! One connection between a standby and its leader, on either side.
 
 use std::convert::Infallible;
+use std::error::Error as _;
 use std::io;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
+use hyper_util::client::legacy::connect::HttpConnector;
 use nix::sys::socket::{setsockopt, sockopt};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
+use tower::ServiceExt as _;
 
 use super::wire::{Codec, Decoded, FRAME_BYTES_MAX, Invalid, Message};
 use crate::clock;
@@ -93,7 +96,7 @@ impl Connection {
     }
 
     pub(super) async fn dial(peer: &Peer) -> Result<Self, End> {
-        let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&*peer.address)).await;
+        let stream = timeout(CONNECT_TIMEOUT, connect(&peer.address)).await;
         let connection = Self::new(stream.map_err(|_elapsed| End::NoConnection)??, Codec::new(peer.key));
         Ok(Self { receipt_by: Some(clock::now().boot.after(RECEIPT_TIMEOUT)), ..connection })
     }
@@ -148,8 +151,19 @@ impl Connection {
         }
     }
 
-    async fn send(&mut self, message: &Message) -> io::Result<()> {
+    pub(super) async fn send(&mut self, message: &Message) -> io::Result<()> {
         self.stream.write_all(&self.codec.encode(message)).await
+    }
+}
+
+/// hyper's connector speaks no HTTP. It races IPv6 and IPv4, and divides the time among the addresses of a name, so an
+/// address that drops packets does not hide the others.
+async fn connect(address: &str) -> io::Result<TcpStream> {
+    let mut connector = HttpConnector::new();
+    connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
+    match connector.oneshot(format!("http://{address}").parse().map_err(io::Error::other)?).await {
+        Ok(stream) => Ok(stream.into_inner()),
+        Err(error) => Err(io::Error::other(error.source().unwrap_or(&error).to_string())),
     }
 }
 

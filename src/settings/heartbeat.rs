@@ -1,6 +1,6 @@
 //! `--heartbeat-port`, and what else `--failover-time` needs.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use super::environment::ProcessEnvironment;
@@ -21,7 +21,8 @@ flags! {
         /// this flag on all replicas. It is not available with --lock queue or --lock file [default: off]
         failover_time: Flag<Duration> = Takes::duration(),
         /// With --failover-time: the address on which the leader listens for heartbeat connections. Standbys connect to
-        /// this port on the leader's --advertise host [default: 0.0.0.0:4043]
+        /// this port on the leader's --advertise host [default: port 4043 on IPv4 and, unless --advertise is an IPv4
+        /// address, on IPv6]
         heartbeat_port: Flag<SocketAddr> = Takes::value("ADDRESS", parse_heartbeat_port),
         /// With --failover-time: the failure domain of this replica, such as the physical host of its virtual machine.
         /// The leader prefers a deputy (the standby that watches it) in another failure domain [default: the kernel's
@@ -68,8 +69,10 @@ pub(super) fn parse_heartbeat(
         faults.refuse(&[&port_flags.advertise], why);
     }
     let mut listen = listen?;
-    if given.is_none() && host.parse::<Ipv6Addr>().is_err() {
-        listen.set_ip(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+    if given.is_none_or(|text| text.starts_with(':')) {
+        // A name can have addresses of either family, and each standby chooses among them.
+        let is_ipv4 = host.parse::<Ipv4Addr>().is_ok();
+        listen.set_ip(if is_ipv4 { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() });
     }
     let advertise = HostPort { host, port: listen.port() }.to_string().into();
     Some(HeartbeatConfig { listen, advertise, machine: faults.read(machine).ok()? })
@@ -94,9 +97,10 @@ mod tests {
     fn the_port_is_advertised_at_the_host_of_the_sidecar() {
         for (flags, listen, advertise) in [
             ("", "0.0.0.0:4043", "10.1.0.7:4043"),
-            ("--advertise web-1 --heartbeat-port :5000", "0.0.0.0:5000", "web-1:5000"),
+            ("--advertise web-1 --heartbeat-port :5000", "[::]:5000", "web-1:5000"),
+            ("--advertise web-1 --heartbeat-port 0.0.0.0:5000", "0.0.0.0:5000", "web-1:5000"),
             ("--advertise fd00::7", "[::]:4043", "[fd00::7]:4043"),
-            ("--advertise web-1:14042 --leader-port :4042 --forward 8080", "0.0.0.0:4043", "web-1:4043"),
+            ("--advertise web-1:14042 --leader-port :4042 --forward 8080", "[::]:4043", "web-1:4043"),
         ] {
             let port = config(&format!("{ON} {flags}")).heartbeat.expect("it is on");
             assert_eq!((port.listen.to_string().as_str(), &*port.advertise), (listen, advertise), "{flags}");

@@ -1,6 +1,7 @@
 //! An election with a deputy. Unless a test sets a lease, none ends during it, so each failover is the deputy's.
 
 mod events;
+mod names;
 mod port;
 mod postgres;
 mod random;
