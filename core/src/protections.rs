@@ -153,6 +153,10 @@ pub enum Protection {
     LongAnswers,
     /// A leader needs no promise as soon as it has sent the dismissal.
     FreeWhenSent,
+    /// A leader dismisses a silent deputy although the store does not respond either.
+    NoStoreTest,
+    /// `force-release` does not watch the lock for a renewal first.
+    NoRenewalWatch,
     /// A leader needs no promise as soon as it sees a record without a deputy, although its own write may still land.
     FreeOnSight,
     /// In etcd, a leader's key without a deputy frees it, whatever has become of the lock key.

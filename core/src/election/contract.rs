@@ -46,8 +46,9 @@ pub(super) struct DeputyDirective {
     pub(super) promised: Option<Until>,
     pub(super) naming: Naming,
     pub(super) duty: Duty,
-    /// The leader must find out whether the store works. One read is enough.
-    pub(super) needs_answer: bool,
+    /// The leader must find out whether the store responds to it. So it reads at this instant, unless a request that
+    /// was sent from then on has had a response.
+    pub(super) tests_store_at: Option<Instant>,
 }
 
 /// Which deputy the writes of a leader name.

@@ -141,8 +141,9 @@ impl Lock {
         }
     }
 
-    pub(super) const fn answered_at(&self) -> Option<Instant> {
-        dispatch!(self, lock => lock.answered_at())
+    /// When the newest request was sent that has had a response.
+    pub(super) const fn last_round_trip(&self) -> Option<Instant> {
+        dispatch!(self, lock => lock.last_round_trip())
     }
 
     /// Whether the store answers.

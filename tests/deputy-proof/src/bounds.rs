@@ -7,7 +7,7 @@ use bellwether_core::protections::Protection;
 use bellwether_core::time::{ClockReading, Instant, WallTime};
 use bellwether_core::timings::{FAILOVER_TIME_MIN, StopTime, Timings, TimingsRequest};
 
-use self::Fault::{Cut, Delay, Failover, Freeze, Isolation, OlderStandby, Resignation, Restart};
+use self::Fault::{Cut, Deafness, Delay, Failover, Freeze, Isolation, OlderStandby, Resignation, Restart};
 use self::Sight::{EarlySuccessor, LateWrite, OldRenewal, ResumedTerm, Rewrite, SecondDeputy};
 use crate::step::Step::{self, Join, Tick};
 
@@ -23,7 +23,7 @@ const SESSION_TTL: Duration = Duration::from_secs(3);
 pub struct Bound {
     /// For `--only`.
     pub name: &'static str,
-    /// Without any one of these, the search must find two candidates that act.
+    /// Without any one of these, the search must find a violation.
     pub controls: &'static [Protection],
     pub(crate) kind: LockKind,
     pub(crate) lease: Duration,
@@ -62,6 +62,8 @@ pub(crate) enum Fault {
     Freeze,
     /// A replica does not reach the store.
     Isolation,
+    /// A replica receives nothing from the network, but all that it sends arrives.
+    Deafness,
     /// A process dies, and the next one starts with its saved state.
     Restart,
     Resignation,
@@ -177,6 +179,17 @@ const FAILOVER: Bound = Bound {
     ..ROW
 };
 
+/// Without other faults, the search also checks that such a leader keeps its deputy.
+const DEAF: Bound = Bound {
+    name: "lease-deaf",
+    controls: &[Protection::NoStoreTest],
+    lease: LONG_LEASE,
+    ticks: 10,
+    kinds: &[Deafness],
+    reaches: &[EarlySuccessor],
+    ..LEASE
+};
+
 /// The bounds for `make test`.
 pub const SMALL: &[Bound] = &[
     Bound {
@@ -190,6 +203,9 @@ pub const SMALL: &[Bound] = &[
     },
     ROW,
     ETCD,
+    DEAF,
+    Bound { name: "row-deaf", kind: ROW.kind, ..DEAF },
+    Bound { name: "etcd-deaf", kind: ETCD.kind, ..DEAF },
     Bound {
         name: "two-standbys",
         controls: &[Protection::AnyPromiseCounts],
@@ -264,5 +280,6 @@ pub const LARGE: &[Bound] = &[
         fault_ticks: 14,
         ..LEASE
     },
+    Bound { name: "deaf-and-more", controls: &[], start: &[Join, Tick, Step::Deafen(0)], kinds: ALL, ..DEAF },
     Bound { name: "any-order", ticks: 5, fault_ticks: 1, order: Order::Any, reaches: SOON, ..LEASE },
 ];

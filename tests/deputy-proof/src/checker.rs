@@ -32,9 +32,9 @@ impl Findings {
         self.broken.is_none() && self.unreached.is_empty()
     }
 
-    /// Whether two candidates have acted at the same time. A control must cause that, and not only a panic.
-    pub fn show_overlap(&self) -> bool {
-        matches!(self.broken, Some((Violation::Right | Violation::Answer | Violation::Work, _)))
+    /// Whether the election has gone wrong. A control must cause that, and not only a panic or a loop.
+    pub fn show_harm(&self) -> bool {
+        self.broken.as_ref().is_some_and(|(violation, _)| !matches!(violation, Violation::Panic | Violation::HotLoop))
     }
 }
 

@@ -24,6 +24,8 @@ pub enum Violation {
     Answer,
     /// Its command may still run then.
     Work,
+    /// A leader has dismissed its deputy, although the only fault is that the leader receives nothing.
+    NeedlessDismissal,
     /// The core has panicked.
     Panic,
     /// A candidate is due again at once after its turn, or repeats its calls without a pause.
@@ -36,6 +38,7 @@ impl fmt::Display for Violation {
             Self::Right => "a replica leads after the claim of its successor",
             Self::Answer => "an answer is valid after the claim of a successor",
             Self::Work => "a command runs after the claim of a successor",
+            Self::NeedlessDismissal => "a leader that receives nothing dismisses its deputy",
             Self::Panic => "a panic",
             Self::HotLoop => "a candidate never sleeps",
         })

@@ -19,6 +19,7 @@ pub(crate) enum Step {
     Cut(u8),
     Freeze(u8),
     Isolate(u8),
+    Deafen(u8),
     Restart(u8),
     Resign(u8),
     DropFields,

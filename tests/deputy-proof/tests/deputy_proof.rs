@@ -28,7 +28,7 @@ mod slow {
         for bound in SMALL.iter().chain(MEDIUM) {
             for control in bound.controls {
                 let findings = bound.search(Some(*control));
-                assert!(findings.show_overlap(), "{control:?}: {findings}");
+                assert!(findings.show_harm(), "{control:?}: {findings}");
             }
         }
     }

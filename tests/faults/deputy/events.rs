@@ -182,6 +182,7 @@ mod slow {
     use anyhow::Context as _;
     use etcd_client::Permission;
     use support::etcd::security::LOCK_KEY;
+    use support::{Direction, Flow, Proxy};
 
     use super::*;
 
@@ -201,17 +202,33 @@ mod slow {
 
     on_each_store!(
         a_lost_leader_is_replaced,
+        a_leader_that_receives_nothing_is_replaced,
         the_command_outlasts_deputies_and_outages,
         a_stopping_deputy_releases_for_a_leader_without_the_store
     );
 
-    async fn a_stopping_deputy_releases_for_a_leader_without_the_store(lock: Lock) -> Result<()> {
+    /// The leader `a` reaches the store through the proxy.
+    async fn three_with_a_proxy(lock: Lock) -> Result<(Election, Proxy)> {
         let mut election = Election::on(lock, None).await?;
         let (redirected, to_store) = election.store.behind_proxy()?;
         let flags = redirected.chunks(2);
         election.join("a", |options| flags.fold(options, |options, flag| with_value(options, &flag[0], &flag[1])))?;
         election.group.elect("a")?;
         ["b", "c"].into_iter().try_for_each(|name| election.join(name, |options| options))?;
+        Ok((election, to_store))
+    }
+
+    async fn a_leader_that_receives_nothing_is_replaced(lock: Lock) -> Result<()> {
+        let (mut election, to_store) = three_with_a_proxy(lock).await?;
+        let (lead, _) = election.leader_and_deputy()?;
+        to_store.set(Direction::ToClient, Flow::Silent);
+        election.ports["a"].set(Direction::ToServer, Flow::Silent);
+        election.group.wait_for_next_term(&lead)?;
+        election.group.judge().map(drop)
+    }
+
+    async fn a_stopping_deputy_releases_for_a_leader_without_the_store(lock: Lock) -> Result<()> {
+        let (mut election, to_store) = three_with_a_proxy(lock).await?;
         let (lead, deputy) = election.leader_and_deputy()?;
         to_store.cut_and_refuse();
         election.group.sidecar(&deputy)?.signal(Signal::SIGTERM)?;

@@ -21,7 +21,7 @@ mod slow {
     /// An isolated leader sends a dismissal that never arrives.
     #[test]
     fn control_a_leader_that_is_free_when_it_sends_the_dismissal_leads_beside_the_next_one() -> Result<()> {
-        let only = vec!["leader isolated".to_owned()];
+        let only = vec!["leader isolated and reset".to_owned()];
         let plan = Plan { sabotage: Some("free-when-sent"), only, trials: 20, ..Plan::new(BINARY, Lock::Postgres)? };
         play(&plan.with_deputy())
     }

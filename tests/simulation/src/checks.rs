@@ -29,7 +29,7 @@ pub enum Check {
     Outage,
     /// The deputy dies.
     DeadDeputy,
-    /// The leader is frozen, killed or lost.
+    /// The leader is frozen, killed or lost, or receives nothing.
     SilentLeader,
     /// Only the former leader is left.
     FormerLeaderAlone,

@@ -149,7 +149,12 @@ impl Candidate {
     }
 
     fn standing(&self, now: ClockReading) -> Standing {
-        self.leadership.standing(now, self.lock.reaches_store(), self.lock.answered_at(), self.lock.can_name_deputy())
+        self.leadership.standing(
+            now,
+            self.lock.reaches_store(),
+            self.lock.last_round_trip(),
+            self.lock.can_name_deputy(),
+        )
     }
 
     fn handle_heartbeat(&mut self, now: ClockReading, event: HeartbeatEvent) {

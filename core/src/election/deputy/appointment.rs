@@ -8,6 +8,9 @@
 //!
 //! The leader chooses the id, and a new one for each connection. Whoever can read the lock knows the key and the named
 //! id. But nobody can promise for that id on another connection.
+//!
+//! A deputy also seems silent to a leader that receives nothing. The store could still carry out that leader's
+//! dismissal, and then nobody could release the lock. So the leader first waits for a response from the store.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -30,6 +33,9 @@ pub const PING_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a ping may wait for its answer. The last promise is then 750 ms old, and the rest of it is left for the
 /// dismissal. It counts from a ping, so that a leader that was paused does not blame its deputy.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// When a ping has waited this long, the leader reads the lock. The response usually arrives before the ping's timeout,
+/// and then does not delay the dismissal.
+const STORE_TEST_DELAY: Duration = Duration::from_millis(250);
 /// No more pings are sent while this many have no answer. If only the answers are lost, pings would keep the deputy
 /// from releasing for a leader that cannot lead.
 const OPEN_PINGS_MAX: usize = 4;
@@ -66,6 +72,8 @@ pub(super) struct Appointment {
     promised: Option<Until>,
     /// The pings without an answer, and when each was sent.
     open: VecDeque<(Ping, ClockReading)>,
+    /// The oldest of them has timed out, and the dismissal waits for the store.
+    is_overdue: bool,
     pings_sent: u64,
     /// `None` while the leader does not want promises.
     ping_at: Option<Instant>,
@@ -85,6 +93,7 @@ impl Appointment {
             began: now,
             promised: None,
             open,
+            is_overdue: false,
             pings_sent: 0,
             ping_at: None,
             late_promises: 0,
@@ -100,8 +109,20 @@ impl Appointment {
         self.caller
     }
 
-    pub(super) const fn store_loss(&self) -> StoreLoss {
-        self.store_loss
+    /// Whether the leader may be the one that is cut off. It could then name no other deputy.
+    pub(super) const fn may_be_last_resort(&self) -> bool {
+        self.is_overdue || self.store_loss.in_doubt_since().is_some()
+    }
+
+    /// See [`DeputyDirective::tests_store_at`](crate::election::contract::DeputyDirective::tests_store_at).
+    pub(super) fn tests_store_at(&self) -> Option<Instant> {
+        self.store_loss.in_doubt_since().into_iter().chain(self.store_test_for_ping()).min()
+    }
+
+    /// A standby that the lock cannot name is dismissed without a write, so that needs no test.
+    fn store_test_for_ping(&self) -> Option<Instant> {
+        let needs_test = matches!(self.stage, Stage::Naming | Stage::Named) && !Protection::NoStoreTest.is_off();
+        self.open.front().filter(|_| needs_test).map(|(_, sent)| sent.boot.after(STORE_TEST_DELAY))
     }
 
     pub(super) fn is_named(&self) -> bool {
@@ -143,9 +164,10 @@ impl Appointment {
 
     /// Sends the ping that is due, and dismisses a deputy that is silent.
     pub(super) fn advance(&mut self, now: ClockReading, me: Standing, timings: PromiseTimings, out: &mut Outbox) {
-        if self.answer_deadline().is_some_and(|by| now.boot >= by) {
+        if self.is_silent(now.boot, me) {
             self.dismiss(Dismissal::Silent, out);
         }
+        self.is_overdue = self.answer_deadline().is_some_and(|by| now.boot >= by);
         // A leader that stands down may soon be killed, so it keeps this deputy unless a better one waits.
         if self.offer.fitness == Fitness::Stops && me.activity == Activity::Leading {
             self.dismiss(Dismissal::Closed, out);
@@ -163,14 +185,19 @@ impl Appointment {
             self.pings_sent += 1;
             let ping = Ping { deputy: self.id, number: self.pings_sent, promise: timings.failover_time };
             self.open.push_back((ping, now));
-            self.ping_at = Some(now.boot.after(PING_INTERVAL));
+            self.ping_at = (self.open.len() < OPEN_PINGS_MAX).then(|| now.boot.after(PING_INTERVAL));
             out.push(Effect::Heartbeat(HeartbeatEffect::Ping(caller, ping)));
         }
     }
 
     /// Whether it has just missed one of its first pings.
-    pub(super) fn fails_trial(&self, now: Instant) -> bool {
-        self.answer_deadline().is_some_and(|by| now >= by) && now < self.began.after(TRIAL)
+    pub(super) fn fails_trial(&self, now: Instant, me: Standing) -> bool {
+        self.is_silent(now, me) && now < self.began.after(TRIAL)
+    }
+
+    fn is_silent(&self, now: Instant, me: Standing) -> bool {
+        self.answer_deadline().is_some_and(|by| now >= by)
+            && self.store_test_for_ping().is_none_or(|at| me.last_round_trip >= Some(at))
     }
 
     fn answer_deadline(&self) -> Option<Instant> {
@@ -179,7 +206,8 @@ impl Appointment {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        [self.ping_at, self.answer_deadline(), self.store_loss.deadline()].into_iter().flatten().min()
+        let timeout = self.answer_deadline().filter(|_| !self.is_overdue);
+        [self.ping_at, timeout, self.store_loss.deadline()].into_iter().flatten().min()
     }
 
     /// A promise counts from when its ping was sent, because the deputy cannot have begun to wait earlier.

@@ -126,7 +126,7 @@ impl LeaderSide {
         let Some(term) = &mut self.term else { return };
         if let Some(appointment) = &mut term.appointment {
             let standby = &appointment.offer().identity;
-            if appointment.fails_trial(now.boot)
+            if appointment.fails_trial(now.boot, me)
                 && let Some(penalty) = self.slow.note_miss(now.boot, standby)
             {
                 out.report(Notice::StandbySlow { standby: standby.clone(), penalty });
@@ -150,7 +150,7 @@ impl LeaderSide {
                 self.callers.on_gone(caller);
                 self.advance_appointment(now, me, out);
             }
-            Some(current) if current.store_loss().may_be_outage() => {}
+            Some(current) if current.may_be_last_resort() => {}
             Some(current) if merit(offer) > Merit::of(current.offer(), self.machine, true) => {
                 current.dismiss(Dismissal::Replaced, out);
                 if current.is_over() {
@@ -190,8 +190,8 @@ impl LeaderSide {
         self.appointment().map_or(Naming::Nobody, Appointment::naming)
     }
 
-    pub(super) fn needs_answer(&self) -> bool {
-        self.appointment().is_some_and(|it| it.store_loss().may_be_outage())
+    pub(super) fn tests_store_at(&self) -> Option<Instant> {
+        self.appointment()?.tests_store_at()
     }
 
     pub(super) fn is_called_by(&self, standby: &Identity) -> bool {

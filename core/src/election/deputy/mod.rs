@@ -50,8 +50,8 @@ pub(super) struct Standing {
     /// The answers that it has given so far can be valid until then.
     pub(super) relied_until: Instant,
     pub(super) reaches_store: bool,
-    /// When the store last answered.
-    pub(super) answered_at: Option<Instant>,
+    /// When the newest request was sent to which the store has responded.
+    pub(super) last_round_trip: Option<Instant>,
     /// The store would accept a write that names a deputy.
     pub(super) can_name: bool,
     /// Its pod is deleted, or is a Job's.
@@ -147,7 +147,7 @@ impl Heartbeat {
             promised: self.leader.promised(),
             naming: self.leader.naming(),
             duty: self.standby.duty(),
-            needs_answer: self.leader.needs_answer(),
+            tests_store_at: self.leader.tests_store_at(),
         }
     }
 

@@ -14,7 +14,7 @@ const REPORT_AFTER: Duration = Duration::from_secs(10);
 pub(super) enum StoreLoss {
     /// The deputy reaches the store, or the leader does not either.
     None,
-    /// The leader has had no answer since it heard of the loss.
+    /// The leader heard of the loss at this instant, and no later request has had a response.
     MayBeOutage(Instant),
     /// The store has answered the leader since. The instant is when the leader heard of the loss.
     OfDeputy(Instant),
@@ -25,12 +25,13 @@ pub(super) enum StoreLoss {
 impl StoreLoss {
     /// Returns whether to tell a person now.
     pub(super) fn advance(&mut self, now: Instant, deputy_lacks_store: bool, me: Standing) -> bool {
+        let since = self.in_doubt_since().unwrap_or(now);
         *self = match *self {
             _ if !deputy_lacks_store => Self::None,
             Self::None | Self::MayBeOutage(_) if !me.reaches_store => Self::None,
-            Self::None => Self::MayBeOutage(now),
-            Self::MayBeOutage(since) if me.answered_at >= Some(since) => Self::OfDeputy(since),
-            unchanged @ (Self::MayBeOutage(_) | Self::OfDeputy(_) | Self::Reported) => unchanged,
+            Self::None | Self::MayBeOutage(_) if me.last_round_trip >= Some(since) => Self::OfDeputy(since),
+            Self::None | Self::MayBeOutage(_) => Self::MayBeOutage(since),
+            unchanged @ (Self::OfDeputy(_) | Self::Reported) => unchanged,
         };
         let is_due = self.deadline().is_some_and(|at| now >= at);
         if is_due {
@@ -39,8 +40,8 @@ impl StoreLoss {
         is_due
     }
 
-    pub(super) const fn may_be_outage(self) -> bool {
-        matches!(self, Self::MayBeOutage(_))
+    pub(super) const fn in_doubt_since(self) -> Option<Instant> {
+        if let Self::MayBeOutage(since) = self { Some(since) } else { None }
     }
 
     pub(super) const fn is_of_deputy(self) -> bool {

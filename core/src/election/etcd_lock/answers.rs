@@ -53,6 +53,7 @@ impl EtcdLock {
             }
             return;
         }
+        self.contact.note_round_trip(sent.at.boot);
         let header = answer.header;
         if floor.is_some() {
             self.note_raft_term(now, sent.at.boot, header.raft_term);

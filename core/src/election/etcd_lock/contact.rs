@@ -11,6 +11,8 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Contact {
     pub(super) answered_at: Option<Instant>,
+    /// When the newest request was sent that has had a response.
+    pub(super) last_round_trip: Option<Instant>,
     failing_since: Option<Instant>,
     is_unreachable: bool,
     /// The last request that etcd has refused for lack of a login or a permission. Older versions of etcd still answer
@@ -22,6 +24,10 @@ impl Contact {
     pub(super) const fn note_answer(&mut self, now: Instant) {
         self.answered_at = Some(now);
         self.failing_since = None;
+    }
+
+    pub(super) fn note_round_trip(&mut self, sent: Instant) {
+        self.last_round_trip = self.last_round_trip.max(Some(sent));
     }
 
     pub(super) fn note_failure(&mut self, now: Instant) {

@@ -58,10 +58,11 @@ impl EtcdLock {
     }
 
     pub(super) fn advance_deputy(&mut self, now: ClockReading) {
-        let is_due = self.leader_read_at().is_some_and(|at| now.boot >= at);
-        match self.lock_of_other().filter(|_| is_due) {
-            Some(lock) => self.request(now, Call::ReadLeader(lock.holder.clone())),
-            None => self.pending.give_up(Operation::ReadLeader),
+        if self.leader_read_at().is_some_and(|at| now.boot >= at) {
+            let leader = self.lock_of_other().map_or(&self.settings.identity, |lock| &lock.holder);
+            self.request(now, Call::ReadLeader(leader.clone()));
+        } else {
+            self.pending.give_up(Operation::ReadLeader);
         }
         match self.release_for_leader() {
             Some(call) => self.request(now, call),
@@ -69,9 +70,13 @@ impl EtcdLock {
         }
     }
 
-    /// When the leader's key must be read. Standbys behind the front see it only in their reads of the line.
+    /// When the leader's key must be read. Standbys behind the front see it only in their reads of the line. A leader
+    /// reads its own key to test the store, because that call soon tries a second endpoint.
     fn leader_read_at(&self) -> Option<Instant> {
-        self.lock_of_other()?;
+        if self.lock_of_other().is_none() {
+            let test = self.link.directive.deputy.tests_store_at.filter(|_| !self.is_barred());
+            return test.filter(|at| self.last_round_trip() < Some(*at));
+        }
         let Some(read) = self.leader_key() else { return self.is_at_front().then_some(Instant::from_nanos(0)) };
         let from = match self.link.directive.deputy.duty {
             Duty::None => None,

@@ -48,7 +48,7 @@ impl EtcdLock {
             held: Held::EtcdLease { cluster: self.endpoints.cluster()?, lease: lease.id(), other_lease },
             ttl: self.lease_ttl(),
             term: Term { epoch: self.settings.epoch, token },
-            sent: self.answered_at()?,
+            sent: self.contact.answered_at?,
             validity: self.settings.timings.answer_validity(),
             is_for_release: true,
         })

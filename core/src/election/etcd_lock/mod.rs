@@ -202,9 +202,6 @@ impl EtcdLock {
             // The window did not apply while a promise lasted. The next failure opens it again.
             lease.keep_alives.cancel_reconnect_window();
         }
-        if self.link.directive.deputy.needs_answer && !before.deputy.needs_answer {
-            self.reads.read_by(now.boot);
-        }
         if task != before.task {
             match task {
                 LockTask::Regain => self.renew_by(now.boot),

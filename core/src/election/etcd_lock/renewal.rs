@@ -224,6 +224,7 @@ impl EtcdLock {
                 let Body::Confirmed { lock, candidate, vetoes } = answer.body else {
                     unreachable!("a confirm answered with {:?}", answer.body)
                 };
+                self.contact.note_round_trip(keep_alive.arrived);
                 self.note_raft_term(now, keep_alive.arrived, answer.header.raft_term);
                 self.on_vetoes_read(now, answer.header.revision, vetoes);
                 if self.is_superseded(candidate.as_ref().and_then(CandidateKey::writer)) {

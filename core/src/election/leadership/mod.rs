@@ -149,7 +149,7 @@ impl Leadership {
         &self,
         now: ClockReading,
         reaches_store: bool,
-        answered_at: Option<Instant>,
+        last_round_trip: Option<Instant>,
         can_name: bool,
     ) -> Standing {
         let relied_until = self.answers_valid_until.max(self.inherited_answers_until).unwrap_or(now.boot);
@@ -168,7 +168,7 @@ impl Leadership {
             CandidateState::Standby => Activity::StandingBy,
         };
         let ends_soon = self.deletion != Deletion::None || self.is_of_job();
-        Standing { activity, relied_until, reaches_store, answered_at, can_name, ends_soon, ends_by: self.ends_by }
+        Standing { activity, relied_until, reaches_store, last_round_trip, can_name, ends_soon, ends_by: self.ends_by }
     }
 
     /// Handles an update from the lock.

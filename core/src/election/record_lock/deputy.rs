@@ -95,12 +95,14 @@ impl RecordLock {
         Sight::Leader(SeenLeader { identity, token: term.token, peer, deputy, read_sent, is_at_front })
     }
 
-    /// When to read, because a promise of this standby ends.
+    /// When to read, because a promise of this standby ends, or because this leader tests the store.
     pub(super) fn deputy_read_at(&self) -> Option<Instant> {
-        match self.link.directive.deputy.duty {
+        let directive = &self.link.directive.deputy;
+        let check = match directive.duty {
             Duty::Check { from } => Some(from).filter(|from| self.reads.last_sent() < *from),
             Duty::None | Duty::Find { .. } | Duty::Release(_) => None,
-        }
+        };
+        check.or(directive.tests_store_at.filter(|at| self.last_round_trip() < Some(*at)))
     }
 
     /// Whether this standby must release the record as it is.

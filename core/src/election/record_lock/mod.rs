@@ -133,9 +133,6 @@ impl RecordLock {
     pub(super) fn set_directive(&mut self, now: ClockReading, directive: Directive) -> bool {
         let task = directive.task;
         let before = std::mem::replace(&mut self.link.directive, directive);
-        if self.link.directive.deputy.needs_answer && !before.deputy.needs_answer {
-            self.reads.require_by(now.boot);
-        }
         if task != before.task {
             match task {
                 LockTask::Regain => self.hold.renew_now(now.boot),

@@ -71,6 +71,7 @@ impl RecordLock {
         at: Revision,
         server: Server,
     ) {
+        self.contact.on_round_trip(reading.sent);
         if self.repeats_refused_entry() {
             self.contact.on_reached(now.boot);
         } else {
@@ -105,6 +106,7 @@ impl RecordLock {
 
     fn on_written(&mut self, now: ClockReading, writing: WriteInFlight, record: SharedRecord) {
         self.writes.on_success();
+        self.contact.on_round_trip(writing.sent);
         self.contact.on_success(now.boot);
         if record.version == writing.replaces {
             self.contact.pause_until(now.boot.after(NO_CHANGE_PAUSE));

@@ -30,8 +30,8 @@ impl RecordLock {
         self.observed.record()?.term()?.address.as_ref()
     }
 
-    pub(in crate::election) const fn answered_at(&self) -> Option<Instant> {
-        self.contact.answered_at()
+    pub(in crate::election) const fn last_round_trip(&self) -> Option<Instant> {
+        self.contact.last_round_trip()
     }
 
     pub(in crate::election) const fn contact(&self) -> StoreContact {

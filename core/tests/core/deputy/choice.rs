@@ -192,9 +192,9 @@ fn dismissals(stage: &Stage) -> usize {
 /// It misses one ping, and is healthy afterwards.
 fn pause(stage: &mut Stage, deputy: usize) {
     let name = stage.store.deputy().map(str::to_owned);
-    stage.replicas[deputy].hears_no_pings = true;
+    stage.replicas[deputy].hears_no_heartbeat = true;
     stage.live_until(P, |stage| stage.store.deputy() != name.as_deref()).expect("it is dismissed");
-    stage.replicas[deputy].hears_no_pings = false;
+    stage.replicas[deputy].hears_no_heartbeat = false;
 }
 
 #[test]
@@ -203,12 +203,12 @@ fn a_better_standby_on_a_bad_link_displaces_the_deputy_ever_more_seldom() {
         let mut stage = Stage::new(store);
         stage.join_on(A);
         stage.event(B, Event::PodLife { ends_by: None, is_of_job });
-        stage.join_as(C, |replica| replica.hears_no_pings = true);
+        stage.join_as(C, |replica| replica.hears_no_heartbeat = true);
         stage.live(T * 2);
         stage.forget();
         stage.live(T);
         assert!(dismissals(&stage) <= 1);
-        stage.replicas[C].hears_no_pings = false;
+        stage.replicas[C].hears_no_heartbeat = false;
         assert!(stage.live_until(T + K, |stage| stage.store.deputy() == Some("c")).is_some());
     }
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Dismissal, Effect, HeartbeatEffect, NotLeading, Notice, PING_INTERVAL, PublicState};
+use bellwether_core::election::{
+    Dismissal, Effect, HeartbeatEffect, LockKind, NotLeading, Notice, PING_INTERVAL, PublicState,
+};
 
 use super::stage::{A, B, C, CALL_DELAY, ETCD, K, LEASE, M, MOMENT, P, ROW, SESSION, STORES, Stage, T};
 
@@ -70,6 +72,38 @@ fn a_deputy_that_dies_or_is_cut_off_costs_one_write_and_no_gap() {
         stage.live(P * 2);
         assert_eq!((stage.gap, stage.leader(), stage.replicas[A].writes()), (Duration::ZERO, Some(A), 1));
         assert!(stage.replicas[A].has_told(|it| matches!(it, Notice::DeputyDismissed { why, .. } if *why == reason)));
+    }
+}
+
+#[test]
+fn a_leader_that_receives_nothing_keeps_its_deputy_which_releases_the_lock() {
+    for store in STORES {
+        let mut stage = Stage::with_standbys(store, 2);
+        (stage.replicas[A].hears_no_store, stage.replicas[A].hears_no_heartbeat) = (true, true);
+        // Four more pings reach the deputy.
+        assert!(stage.live_until(PING_INTERVAL * 4 + P, |stage| stage.leader() == Some(B)).is_some());
+    }
+}
+
+/// Whether the leader works on, if its deputy is lost just before a ping and each request takes `latency`.
+fn survives(store: LockKind, fault: Fault, latency: Duration) -> bool {
+    let mut stage = Stage::with_standbys(store, 1);
+    stage.replicas[A].latency = latency;
+    stage.live_until(P, |stage| stage.replicas[A].pings() == 1).expect("it pings");
+    stage.live(PING_INTERVAL - Duration::from_nanos(1));
+    fault(&mut stage, B);
+    stage.live(P);
+    stage.gap.is_zero()
+}
+
+/// The manual states these limits.
+#[test]
+fn a_lost_deputy_costs_no_gap_unless_the_store_is_slow() {
+    for store in STORES {
+        for (fault, limit) in [(Stage::kill as Fault, 1_650), (LOSE_MACHINE, 700)] {
+            let limit = Duration::from_millis(limit);
+            assert!(survives(store, fault, limit) && !survives(store, fault, limit + Duration::from_millis(10)));
+        }
     }
 }
 
@@ -292,9 +326,11 @@ fn a_dismissed_deputy_closes_its_connection_although_no_hang_up_arrives() {
 fn a_dismissed_deputy_promises_on_until_the_leader_knows_that_it_is_free() {
     for store in STORES {
         let mut stage = Stage::with_standbys(store, 1);
-        (stage.replicas[A].hears_no_store, stage.replicas[B].hears_no_pings) = (true, true);
+        stage.replicas[B].hears_no_heartbeat = true;
+        stage.live_until(P, |stage| stage.replicas[A].pings() == 2).expect("it pings again, and tests the store");
+        stage.replicas[A].hears_no_store = true;
         stage.live_until(P, |stage| stage.store.deputy().is_none()).expect("it is dismissed");
-        stage.replicas[B].hears_no_pings = false;
+        stage.replicas[B].hears_no_heartbeat = false;
         stage.live(K);
         assert_eq!((stage.store.deputy(), stage.gap), (None, Duration::ZERO));
     }

@@ -36,7 +36,7 @@ fn main() -> ExitCode {
         let began = Instant::now();
         let findings = bound.search(control);
         println!("{}: {:.1?}, {findings}", bound.name, began.elapsed());
-        if if control.is_some() { !findings.show_overlap() } else { !findings.are_good() } {
+        if if control.is_some() { !findings.show_harm() } else { !findings.are_good() } {
             return ExitCode::FAILURE;
         }
     }

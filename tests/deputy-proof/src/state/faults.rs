@@ -20,7 +20,11 @@ impl State {
             Step::Freeze(replica) => self.replica(replica).is_frozen = true,
             Step::Thaw(replica) => self.replica(replica).is_frozen = false,
             Step::Isolate(replica) => self.isolate(replica),
-            Step::Reconnect(replica) => self.replica(replica).is_isolated = false,
+            Step::Deafen(replica) => self.replica(replica).is_deaf = true,
+            Step::Reconnect(replica) => {
+                let it = self.replica(replica);
+                (it.is_isolated, it.is_deaf) = (false, false);
+            }
             Step::Join => return self.join(search),
             Step::Restart(replica) => return self.restart(search, replica),
             Step::Resign(replica) => self.network.send(replica, Body::Local(Input::Resign)),

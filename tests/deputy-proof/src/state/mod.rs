@@ -13,7 +13,7 @@ use bellwether_core::time::{ClockReading, Instant};
 use self::network::{Awaited, Body, Message, Network};
 use self::replica::{Replica, Work};
 use crate::Violation;
-use crate::bounds::{FAILOVER_TIME, Order, Sight};
+use crate::bounds::{FAILOVER_TIME, Fault, Order, Sight};
 use crate::hashed::{Hashed, Unhashed};
 use crate::process::{self, Input, Output, Reaction};
 use crate::search::Search;
@@ -119,7 +119,14 @@ impl State {
         }
         self.steps_in_tick.0 = if step == Step::Tick { 0 } else { self.steps_in_tick.0 + 1 };
         let is_endless = (self.steps_in_tick.0 == STEPS_PER_TICK_MAX).then_some(Violation::HotLoop);
-        self.violation = result.err().or_else(|| self.acting_besides(search, self.claimer)).or(is_endless);
+        let harm = || self.acting_besides(search, self.claimer).or_else(|| self.needless_dismissal(search));
+        self.violation = result.err().or_else(harm).or(is_endless);
+    }
+
+    fn needless_dismissal(&self, search: &Search) -> Option<Violation> {
+        let is_only_deaf = search.bound.kinds == [Fault::Deafness] && self.claimer == 0 && self.replicas[0].is_deaf;
+        (is_only_deaf && self.store.deputy().is_none() && !self.store.is_free(self.now(search, STRANGER).boot))
+            .then_some(Violation::NeedlessDismissal)
     }
 
     /// The invariant, if `claimer` has claimed last.

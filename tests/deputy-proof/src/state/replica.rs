@@ -21,6 +21,8 @@ pub(super) struct Replica {
     pub is_frozen: bool,
     /// It does not reach the store.
     pub is_isolated: bool,
+    /// All that the network brings waits for it.
+    pub is_deaf: bool,
     pub watches: Vec<Watch>,
     /// When the last answer expires.
     pub answers_until: Instant,
@@ -63,6 +65,7 @@ impl Replica {
             saved: None,
             is_frozen: false,
             is_isolated: false,
+            is_deaf: false,
             watches: Vec::new(),
             answers_until: Instant::from_nanos(0),
             settling: None,

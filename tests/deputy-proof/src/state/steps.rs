@@ -19,6 +19,7 @@ impl Step {
             Self::Cut(_) => Fault::Cut,
             Self::Freeze(_) => Fault::Freeze,
             Self::Isolate(_) => Fault::Isolation,
+            Self::Deafen(_) => Fault::Deafness,
             Self::Restart(_) => Fault::Restart,
             Self::Resign(_) => Fault::Resignation,
             Self::DropFields => Fault::OlderStandby,
@@ -73,6 +74,7 @@ impl State {
             let can_arrive = match message.body {
                 Body::Call(..) => true,
                 Body::Answer(..) | Body::Watch(_) if it.is_isolated => false,
+                Body::Answer(..) | Body::Watch(_) | Body::Heartbeat(..) if it.is_deaf => false,
                 _ => !it.is_frozen && !is_due(message.replica),
             };
             can_arrive && self.network.is_next(usize::from(*place))
@@ -104,7 +106,7 @@ impl State {
             }
             Body::Local(_) => {}
         }
-        faults.extend([Step::Freeze(replica), Step::Restart(replica)]);
+        faults.extend([Step::Freeze(replica), Step::Deafen(replica), Step::Restart(replica)]);
     }
 
     fn faults_between_ticks(&self, search: &Search, faults: &mut Vec<Step>) {
@@ -132,7 +134,7 @@ impl State {
         steps.extend(held.map(|(place, _)| Step::LetGo(place)));
         for (replica, it) in (0..).zip(&self.replicas) {
             steps.extend(it.is_frozen.then_some(Step::Thaw(replica)));
-            steps.extend(it.is_isolated.then_some(Step::Reconnect(replica)));
+            steps.extend((it.is_isolated || it.is_deaf).then_some(Step::Reconnect(replica)));
         }
     }
 }

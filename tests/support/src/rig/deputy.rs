@@ -33,7 +33,9 @@ pub(super) fn faults<S: Scenario>() -> Vec<Fault<S>> {
         of_pair("pings lost", OUTAGE, "the leader's port holds back what it sends", lose(ToClient)),
         of_pair("promises lost", OUTAGE, "it holds back what is sent to it", lose(ToServer)),
         of_pair("heartbeat slow", RENEWALS, "it delays by 50 ms to 1.2 s each way", slow_down),
-        of_pair("leader isolated", OUTAGE, "its port and its proxies hold everything back", isolate)
+        of_pair("leader isolated", OUTAGE, "its port and its proxies hold everything back", isolate(Proxy::black_hole))
+            .needing(Needs::Proxies),
+        of_pair("leader isolated and reset", OUTAGE, "the same, but its port resets", isolate(Proxy::cut_and_refuse))
             .needing(Needs::Proxies),
     ]
 }
@@ -91,7 +93,9 @@ fn slow_down<S: Scenario>(rig: &mut Rig<S>, leader: usize, _: usize) -> Result<(
     })
 }
 
-fn isolate<S: Scenario>(rig: &mut Rig<S>, leader: usize, _: usize) -> Result<()> {
-    common::silence(rig, leader)?;
-    disturb(rig, leader, Proxy::black_hole)
+fn isolate<S: Scenario>(at_port: fn(&Proxy)) -> impl Fn(&mut Rig<S>, usize, usize) -> Result<()> {
+    move |rig, leader, _| {
+        common::silence(rig, leader)?;
+        disturb(rig, leader, at_port)
+    }
 }

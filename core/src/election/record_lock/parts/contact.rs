@@ -14,6 +14,8 @@ use crate::time::Instant;
 #[derive(Clone, Debug)]
 pub struct Contact {
     answered_at: Option<Instant>,
+    /// When the newest request was sent that has had a response.
+    last_round_trip: Option<Instant>,
     outage: Option<Outage>,
     /// An outage has lasted for a whole attempt timeout, and the log has not reported its end yet.
     is_silent: bool,
@@ -37,6 +39,7 @@ impl Contact {
     pub const fn new(now: Instant) -> Self {
         Self {
             answered_at: None,
+            last_round_trip: None,
             outage: None,
             is_silent: false,
             last_error: None,
@@ -48,6 +51,10 @@ impl Contact {
     pub fn on_success(&mut self, now: Instant) {
         (self.answered_at, self.outage) = (Some(now), None);
         self.backoff.reset();
+    }
+
+    pub fn on_round_trip(&mut self, sent: Instant) {
+        self.last_round_trip = self.last_round_trip.max(Some(sent));
     }
 
     /// The store can be reached, as a watch event shows, but it may still refuse requests.
@@ -95,6 +102,10 @@ impl Contact {
 
     pub const fn answered_at(&self) -> Option<Instant> {
         self.answered_at
+    }
+
+    pub const fn last_round_trip(&self) -> Option<Instant> {
+        self.last_round_trip
     }
 
     pub const fn is_failing(&self) -> bool {

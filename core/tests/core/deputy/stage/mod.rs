@@ -49,8 +49,10 @@ pub struct Replica {
     pub is_cut_off: bool,
     /// The store's answers and changes wait for it. Its requests arrive.
     pub hears_no_store: bool,
-    /// The pings for it wait.
-    pub hears_no_pings: bool,
+    /// The heartbeat's messages for it wait. Its own arrive.
+    pub hears_no_heartbeat: bool,
+    /// Each of its requests takes this long to reach the store.
+    pub latency: Duration,
     /// Nobody can connect to its heartbeat port.
     pub is_blocked: bool,
     /// No watch reports anything to it.
@@ -78,8 +80,8 @@ impl Replica {
 
     fn hears(&self, event: &Event) -> bool {
         let is_of_store = matches!(event, Event::Etcd(_) | Event::Record(_));
-        let is_ping = matches!(event, Event::Heartbeat(HeartbeatEvent::Pinged(..)));
-        !(self.is_frozen || (self.hears_no_store && is_of_store) || (self.hears_no_pings && is_ping))
+        let is_heartbeat = matches!(event, Event::Heartbeat(_));
+        !(self.is_frozen || (self.hears_no_store && is_of_store) || (self.hears_no_heartbeat && is_heartbeat))
     }
 
     pub fn count(&self, is_meant: impl Fn(&Effect) -> bool) -> usize {
@@ -120,6 +122,8 @@ pub struct Stage {
     links: Vec<Link>,
     /// The sender, the receiver and the event. Only for a heartbeat do the two differ.
     mail: VecDeque<(usize, usize, Event)>,
+    /// The requests that are on their way to the store, each with its arrival and its sender.
+    requests: VecDeque<(Instant, usize, Effect)>,
     /// The last number that a process or a connection has got.
     serial: u64,
 }
@@ -130,8 +134,8 @@ impl Stage {
         // A failing test then shows its store.
         println!("{kind:?}");
         let (store, now, gap) = (Store::new(kind), Instant::from_nanos(1 << 42), Duration::ZERO);
-        let mut stage =
-            Self { store, replicas: Vec::new(), gap, kind, now, links: Vec::new(), mail: VecDeque::new(), serial: 0 };
+        let (replicas, links, mail, requests) = Default::default();
+        let mut stage = Self { store, replicas, gap, kind, now, links, mail, requests, serial: 0 };
         stage.join();
         assert_eq!(stage.leader(), Some(A));
         stage.forget();
@@ -189,7 +193,8 @@ impl Stage {
             is_frozen: false,
             is_cut_off: false,
             hears_no_store: false,
-            hears_no_pings: false,
+            hears_no_heartbeat: false,
+            latency: Duration::ZERO,
             is_blocked: false,
             is_behind_pooler: false,
             is_refused: false,
@@ -297,6 +302,7 @@ impl Stage {
                 return holds(self).then(|| self.now.since(began));
             }
             let timers = self.replicas.iter().filter(|it| !it.is_frozen).filter_map(|it| it.candidate.poll_timeout());
+            let timers = timers.chain(self.requests.front().map(|(at, ..)| *at));
             // etcd ends a lease without any timer of a candidate.
             let next = timers.chain([end, self.now.after(MOMENT)]).min().expect("the end is among them");
             self.replicas.iter().filter(|it| !it.is_frozen).for_each(|it| it.assert_idle(self.now()));
@@ -324,6 +330,10 @@ impl Stage {
             self.take_effects(replica);
             return true;
         }
+        if let Some((_, replica, request)) = self.requests.pop_front_if(|(at, ..)| *at <= now.boot) {
+            self.take_effect(replica, request);
+            return true;
+        }
         let is_cut =
             |from: usize, to: usize| from != to && (self.replicas[from].is_cut_off || self.replicas[to].is_cut_off);
         let place =
@@ -347,32 +357,40 @@ impl Stage {
         while let Some(effect) = self.replicas[replica].candidate.poll_effect() {
             let it = &mut self.replicas[replica];
             it.effects.push(effect.clone());
-            let open = Some(&mut it.connection).filter(|_| it.reaches_store);
-            let mut answer = None;
-            match effect {
-                Effect::Etcd(EtcdEffect::Request(request)) if it.is_refused => {
-                    let result = Err(error(CallErrorKind::Unauthenticated));
-                    answer = Some(Event::Etcd(EtcdEvent::Answered { id: request.id, result }));
-                }
-                Effect::Etcd(effect) => {
-                    answer =
-                        self.store.carry_out_etcd(now, (it.settings.identity.clone(), open), effect).map(Event::Etcd);
-                }
-                Effect::Record(RecordEffect::Watch { .. }) if it.is_behind_pooler => {}
-                Effect::Record(RecordEffect::Request(request)) if it.is_refused && request.call != RecordCall::Read => {
-                    let result = Err(RecordError::new(RecordErrorKind::Refused, "forbidden"));
-                    answer = Some(Event::Record(RecordEvent::Answered { id: request.id, result }));
-                }
-                Effect::Record(effect) => answer = self.store.carry_out_record(now, open, effect).map(Event::Record),
-                Effect::Heartbeat(effect) => self.carry_out(replica, effect),
-                Effect::SettleAnswers(id) => answer = Some(Event::AnswersSettled { id }),
-                Effect::StopWork { id, .. } if !it.has_slow_work => answer = Some(Event::WorkStopped { id }),
-                Effect::Remember(memory) => it.memory = Some(memory),
-                Effect::Forget => it.memory = None,
-                _ => {}
+            if matches!(effect, Effect::Etcd(_) | Effect::Record(_)) && !it.latency.is_zero() {
+                self.requests.push_back((now.boot.after(it.latency), replica, effect));
+            } else {
+                self.take_effect(replica, effect);
             }
-            self.mail.extend(answer.map(|event| (replica, replica, event)));
         }
+    }
+
+    fn take_effect(&mut self, replica: usize, effect: Effect) {
+        let (now, it) = (self.now(), &mut self.replicas[replica]);
+        let open = Some(&mut it.connection).filter(|_| it.reaches_store);
+        let mut answer = None;
+        match effect {
+            Effect::Etcd(EtcdEffect::Request(request)) if it.is_refused => {
+                let result = Err(error(CallErrorKind::Unauthenticated));
+                answer = Some(Event::Etcd(EtcdEvent::Answered { id: request.id, result }));
+            }
+            Effect::Etcd(effect) => {
+                answer = self.store.carry_out_etcd(now, (it.settings.identity.clone(), open), effect).map(Event::Etcd);
+            }
+            Effect::Record(RecordEffect::Watch { .. }) if it.is_behind_pooler => {}
+            Effect::Record(RecordEffect::Request(request)) if it.is_refused && request.call != RecordCall::Read => {
+                let result = Err(RecordError::new(RecordErrorKind::Refused, "forbidden"));
+                answer = Some(Event::Record(RecordEvent::Answered { id: request.id, result }));
+            }
+            Effect::Record(effect) => answer = self.store.carry_out_record(now, open, effect).map(Event::Record),
+            Effect::Heartbeat(effect) => self.carry_out(replica, effect),
+            Effect::SettleAnswers(id) => answer = Some(Event::AnswersSettled { id }),
+            Effect::StopWork { id, .. } if !it.has_slow_work => answer = Some(Event::WorkStopped { id }),
+            Effect::Remember(memory) => it.memory = Some(memory),
+            Effect::Forget => it.memory = None,
+            _ => {}
+        }
+        self.mail.extend(answer.map(|event| (replica, replica, event)));
     }
 
     fn carry_out(&mut self, replica: usize, effect: HeartbeatEffect) {

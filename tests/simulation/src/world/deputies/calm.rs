@@ -24,6 +24,8 @@ const REST: Duration = Duration::from_secs(15);
 const BLOCKED_REST: Duration = Duration::from_secs(150);
 /// The read, the release and the claim after a promise has ended.
 const FAILOVER_SLACK: Duration = Duration::from_secs(1);
+/// A leader that receives nothing sends four more pings, and its clock may be slow.
+const DEAF_SLACK: Duration = Duration::from_millis(1_100);
 /// A standby waits this much longer if it is not in a Lease's list, is not at the front of etcd's line, or has resigned.
 const UNLISTED_SLACK: Duration = Duration::from_millis(2_400);
 /// After an outage etcd elects a leader, and a candidate moves its lease or reads the record.
@@ -281,6 +283,8 @@ impl<S: Store> World<S> {
         let claims_at_once = |it: &usize| is_listed(it) && self.member(*it).cools_until <= self.now;
         let is_at_front = heirs.iter().any(claims_at_once) && self.others() != FaultProfile::LongLines;
         let slack = FAILOVER_SLACK + if is_at_front { Duration::ZERO } else { UNLISTED_SLACK };
+        let is_deaf = self.deputies().random.once_in(4);
+        let slack = slack + if is_deaf { DEAF_SLACK } else { Duration::ZERO };
         let most = Duration::from_nanos(self.nodes[deputy].clock.true_span(promise.failover_time)) + slack;
         let kinds = if self.on_machine_of(leader).len() == 1 { 3 } else { 2 };
         let steps = [
@@ -288,7 +292,7 @@ impl<S: Store> World<S> {
             Step::Machine(MachineFault::Kill { rest: most }),
             Step::Lost { rest: most },
         ];
-        let step = self.deputies().random.pick(&steps[..kinds]);
+        let step = if is_deaf { Step::Deaf { lasts: most } } else { self.deputies().random.pick(&steps[..kinds]) };
         self.take_step(leader, step);
         let back_at = self.now + nanos(most);
         self.run_until(back_at);

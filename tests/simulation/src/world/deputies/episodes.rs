@@ -32,6 +32,10 @@ pub(crate) enum Step {
         most: Duration,
         lasts: Duration,
     },
+    /// It receives nothing from the store or from other candidates, but all that it sends arrives.
+    Deaf {
+        lasts: Duration,
+    },
     /// Its cuts end.
     Mend,
     Reset,
@@ -195,7 +199,7 @@ impl EpisodeDraw {
     fn any_step(&mut self) -> Step {
         let lasts = if self.random.coin() { self.millis(100, 1_500) } else { self.millis(1_500, 8_000) };
         let most = self.random.millis(&[200, 500, 1_500]);
-        match self.random.below(13) {
+        match self.random.below(14) {
             0 => cut(lasts),
             1 => Step::Cut { sent: true, received: false, lasts },
             2 => Step::Cut { sent: false, received: true, lasts },
@@ -210,6 +214,7 @@ impl EpisodeDraw {
             }
             9 => Step::Machine(MachineFault::Resign { cooldown: most }),
             10 => Step::Machine(MachineFault::Starve { most, lasts }),
+            11 => Step::Deaf { lasts },
             _ => self.end_of_process(),
         }
     }
@@ -223,6 +228,7 @@ impl Step {
         match self {
             Self::Cut { lasts, .. }
             | Self::Slow { lasts, .. }
+            | Self::Deaf { lasts }
             | Self::Lost { rest: lasts }
             | Self::Store(
                 StoreFault::Cut { lasts, .. } | StoreFault::Slow { lasts, .. } | StoreFault::Outage { lasts, .. },

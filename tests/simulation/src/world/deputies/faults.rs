@@ -128,6 +128,10 @@ impl<S: Store> World<S> {
             Step::Slow { most, lasts } => {
                 self.change_links(node, (true, true), |link| link.slow = (now + nanos(lasts), most));
             }
+            Step::Deaf { lasts } => {
+                self.take_step(node, Step::Cut { sent: false, received: true, lasts });
+                self.take_step(node, Step::Store(StoreFault::Cut { loses_requests: false, lasts }));
+            }
             Step::Mend => self.change_links(node, (true, true), |link| link.cut_until = 0),
             Step::Reset => self.reset_heartbeats(node),
             Step::Machine(fault) => drop(self.strike(node, fault)),
