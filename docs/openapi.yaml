@@ -522,6 +522,9 @@ paths:
                         epoch: 0
                         term: 48213
                         seen_at: '2026-11-22T07:00:00Z'
+                        ended: null
+                        leaderless_min_ms: null
+                        leaderless_max_ms: null
                     jeopardy_episodes: 0
                     timings:
                       lease_ttl_ms: 15000
@@ -1986,6 +1989,22 @@ components:
         seen_at:
           type: string
           pattern: *time
+        ended:
+          type: [string, 'null']
+          enum: [released, expired, released_by_deputy, unknown, null]
+          description: >-
+            How the term ended, as far as this sidecar could see. `released_by_deputy` includes `bellwether force-release`. Null while the
+            term lasts, and in etcd for up to some seconds after its end.
+        leaderless_min_ms:
+          type: [integer, 'null']
+          minimum: 0
+          description: The lower bound of the time without a leader after this term. Null until the next term begins, or if it is unknown.
+        leaderless_max_ms:
+          type: [integer, 'null']
+          minimum: 0
+          description: >-
+            The upper bound of that time, counted from the leader's release or its last sign of life. After a crash, the true time is
+            at most one renewal interval shorter. Null until the next term begins, or if it is unknown.
     Timings:
       type: object
       required:

@@ -127,6 +127,13 @@ impl Election {
         std::iter::from_fn(|| self.candidate.poll_effect()).find_map(|effect| self.lock.carry_out(effect))
     }
 
+    /// Starts the reads that explain how a term ends. An owner that reports this calls it after the effects of each turn.
+    pub fn inquire(&mut self, now: ClockReading) {
+        while let Some(inquiry) = self.candidate.poll_inquiry(now) {
+            self.lock.inquire(inquiry);
+        }
+    }
+
     /// See [`LockAdapter::reload`].
     ///
     /// # Errors

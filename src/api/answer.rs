@@ -329,6 +329,9 @@ struct TermBody<'a> {
     epoch: u64,
     term: i64,
     seen_at: String,
+    ended: Option<&'static str>,
+    leaderless_min_ms: Option<u64>,
+    leaderless_max_ms: Option<u64>,
 }
 
 impl<'a> TermBody<'a> {
@@ -338,6 +341,9 @@ impl<'a> TermBody<'a> {
             epoch: recent.leader.term.epoch.0,
             term: recent.leader.term.token.0,
             seen_at: seconds(recent.seen_at),
+            ended: recent.ended.map(|how| how.as_str()),
+            leaderless_min_ms: recent.leaderless.map(|time| millis(time.min)),
+            leaderless_max_ms: recent.leaderless.and_then(|time| time.max).map(millis),
         }
     }
 }

@@ -1,14 +1,15 @@
-//! Events about the pod: its candidate became leader, or stopped leading. Events may be lost, and never delay the
-//! label.
+//! Events about the pod: its candidate became leader, stopped leading, or saw a leader fail. Events may be lost, and
+//! never delay the label.
 
 use std::collections::VecDeque;
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
+use super::cost_keeper::LabelledPod;
 use super::metadata::PodMetadata;
 use super::pods::Pods;
 use crate::clock;
@@ -32,9 +33,16 @@ const NAME_BYTES_MAX: usize = 253 - 17;
 
 /// An event that is not sent yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct PendingEvent {
+pub(super) struct PendingEvent {
+    kind: &'static str,
     note: String,
     at: WallTime,
+}
+
+impl PendingEvent {
+    pub(super) fn warning(note: String) -> Self {
+        Self { kind: "Warning", note, at: clock::now().wall }
+    }
 }
 
 /// Collects events until the pod is known.
@@ -50,6 +58,25 @@ impl EventRecorder {
     pub(super) fn new(identity: Identity) -> (Self, mpsc::Receiver<Event>) {
         let (sender, events) = mpsc::channel(WAITING_MAX);
         (Self { identity, leads: None, waiting: VecDeque::new(), sender }, events)
+    }
+
+    /// Returns a sender for events that follow from no change of role, and the task that hands them to [`post`] once the
+    /// pod is labelled. The task runs until the sender is dropped.
+    pub(super) fn forwarder(
+        &self,
+        namespace: String,
+        mut labelled: watch::Receiver<Option<LabelledPod>>,
+    ) -> (mpsc::Sender<PendingEvent>, impl Future<Output = ()> + use<>) {
+        let (sender, mut waiting) = mpsc::channel(WAITING_MAX);
+        let (identity, to_post) = (self.identity.clone(), self.sender.clone());
+        let task = async move {
+            while let Some(pending_event) = waiting.recv().await {
+                if let Ok(Some(own)) = labelled.wait_for(Option::is_some).await.as_deref() {
+                    to_post.try_send(event(&pending_event, &identity, &own.pod, &namespace)).ok();
+                }
+            }
+        };
+        (sender, task)
     }
 
     /// Adds an event if this role begins or ends a term. To be called for each published role, in order.
@@ -73,7 +100,7 @@ impl EventRecorder {
     fn add_event(&mut self, what: &str) {
         if self.waiting.len() < WAITING_MAX {
             let note = format!("{} {what}", self.identity);
-            self.waiting.push_back(PendingEvent { note, at: clock::now().wall });
+            self.waiting.push_back(PendingEvent { kind: "Normal", note, at: clock::now().wall });
         }
     }
 
@@ -142,7 +169,7 @@ fn event(pending_event: &PendingEvent, identity: &Identity, pod: &PodMetadata, n
         }),
         reporting_controller: Some(REPORTING_CONTROLLER.into()),
         reporting_instance: Some(instance[..short].to_owned()),
-        type_: Some("Normal".into()),
+        type_: Some(pending_event.kind.into()),
         ..Event::default()
     }
 }

@@ -33,7 +33,7 @@ use tokio::time::timeout;
 pub use self::config::{LabelConfig, LabelOffReason, Labels, OwnPod, PodLabelConfig};
 use crate::election::{LockCheck, Participation, Publication};
 use crate::ids::Identity;
-use events::EventRecorder;
+use events::{EventRecorder, PendingEvent};
 use labeller::Labeller;
 use pods::Pods;
 use report::ReportSender;
@@ -66,6 +66,7 @@ pub struct PodLabel(Option<LabelTasks>);
 #[derive(Debug)]
 struct LabelTasks {
     wanted: watch::Sender<Option<Publication>>,
+    warnings: mpsc::Sender<PendingEvent>,
     reports: mpsc::Receiver<KubernetesReport>,
     tasks: JoinSet<()>,
     /// An observer uses no lock, so it checks none.
@@ -105,6 +106,13 @@ impl PodLabel {
         }
     }
 
+    /// Records a Warning event about the pod. Never waits, and drops the event if too many are waiting.
+    pub fn warn(&self, note: String) {
+        if let Some(running) = &self.0 {
+            running.warnings.try_send(PendingEvent::warning(note)).ok();
+        }
+    }
+
     /// The next thing that happened. Cancel-safe.
     ///
     /// # Errors
@@ -120,8 +128,8 @@ impl PodLabel {
 
     /// Ends the tasks. Waits a moment for the last event.
     pub async fn finish(self) {
-        let Some(LabelTasks { wanted, mut reports, mut tasks, .. }) = self.0 else { return };
-        drop(wanted);
+        let Some(LabelTasks { wanted, warnings, mut reports, mut tasks, .. }) = self.0 else { return };
+        drop((wanted, warnings));
         reports.close();
         timeout(FINISH_TIMEOUT, async { while tasks.join_next().await.is_some() {} }).await.ok();
     }
@@ -136,6 +144,8 @@ impl LabelTasks {
         let (to_lock_check, other_leaders) = mpsc::channel(1);
         let pods = || Pods::new(config.clone(), to_driver.clone());
         let mut tasks = JoinSet::new();
+        let (warnings, forwarder) = event_recorder.forwarder(pods().namespace().to_owned(), labelled.clone());
+        tasks.spawn(forwarder);
         tasks.spawn(labeller::run(
             Labeller::new(pods(), to_driver.clone(), event_recorder, to_cost_keeper, to_lock_check),
             publications,
@@ -145,6 +155,6 @@ impl LabelTasks {
         if part == Participation::Candidate {
             tasks.spawn(lock_check::run(pods(), to_driver.clone(), labelled, other_leaders));
         }
-        Self { wanted, reports, tasks, part }
+        Self { wanted, warnings, reports, tasks, part }
     }
 }

@@ -33,7 +33,7 @@ use crate::pod::{KubernetesReport, PodLabel, PodLife};
 use crate::signals::{Signal, Signals};
 use crate::stores::contract::LockReport;
 use crate::telemetry::metrics::Metrics;
-use crate::telemetry::report::Reporter;
+use crate::telemetry::report::{Reporter, warning_event};
 use crate::time::{ClockReading, Instant};
 use crate::work::{OrphanReaper, Work};
 
@@ -194,6 +194,7 @@ impl Process {
             }
         }
         let next_step = self.run_effects(now);
+        self.election.inquire(now);
         self.orphans.reap_if_due(now.boot);
         next_step
     }
@@ -226,6 +227,9 @@ impl Process {
         tokio::task::yield_now().await;
         for (notice, at) in self.unlogged.drain(..) {
             self.reporter.report(&notice, at);
+            if let Some(note) = warning_event(&notice) {
+                self.pod_label.warn(note);
+            }
         }
     }
 

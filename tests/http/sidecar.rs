@@ -284,7 +284,7 @@ pub fn standby() -> View {
             },
         ],
         candidates_total: Some(2),
-        recent_terms: vec![RecentTerm { leader, seen_at: wall }],
+        recent_terms: vec![RecentTerm { leader, seen_at: wall, ended: None, leaderless: None }],
         endpoints: vec![
             EndpointView { health: EndpointHealth::Answering, version: Some("3.6.9".into()) },
             EndpointView { health: failing, version: None },

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use support::kubernetes::kubernetes_binary;
-use support::{Proxy, wait_for};
+use support::{Proxy, wait_for, wait_for_some};
 
 use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture};
 
@@ -66,6 +66,23 @@ async fn each_start_and_end_of_a_lead_is_an_event_on_the_pod() -> Result<()> {
         .output()?;
     let told = String::from_utf8(described.stdout)?;
     ensure!(told.contains("LeaderElection") && told.contains("web-0 stopped leading"), "kubectl printed: {told}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_successor_of_a_killed_leader_records_a_warning() -> Result<()> {
+    let mut fixture = PodFixture::shared(&[&["--lease-ttl", "6s"]]).await?;
+    for pod in ["web-0", "web-1"] {
+        fixture.join(pod)?;
+        fixture.wait_until_settled()?;
+    }
+    fixture.sidecar("web-0")?.kill9()?;
+    let warning = wait_for_some("the warning", || {
+        Ok(fixture.admin().events(&fixture.namespace)?.into_iter().find(|event| event["type"] == "Warning"))
+    })?;
+    let note = warning["note"].as_str().unwrap_or_default();
+    ensure!(note.starts_with("the lock of web-0 expired") && note.contains("nobody led for up to"), "{note}");
+    ensure!(warning["regarding"]["name"] == "web-1" && warning["reason"] == "LeaderElection", "{warning}");
     Ok(())
 }
 

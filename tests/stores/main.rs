@@ -12,6 +12,7 @@ mod old_etcd;
 mod records;
 mod status;
 mod strangers;
+mod term_ends;
 mod waiting;
 mod watch;
 mod workers;
@@ -33,13 +34,20 @@ async fn keeps_the_contract(lock: Lock) -> Result<()> {
     records::check(&store).await?;
     claims::check(&store).await?;
     epochs::check(&store, lock).await?;
-    // These three checks mostly wait for timers, and each has its own election. So they run at the same time.
+    // These checks mostly wait for timers, and each has its own election. So they run at the same time.
     let (for_workers, for_job_pods) = (Arc::clone(&store), Arc::clone(&store));
     let workers = spawn_blocking(move || workers::check(&for_workers, lock));
     let job_pods = spawn_blocking(move || job_pods::check(&for_job_pods));
+    let term_ends = [term_ends::check, term_ends::check_with_deputy].map(|check| {
+        let store = Arc::clone(&store);
+        spawn_blocking(move || check(&store, lock))
+    });
     waiting::check(&store, lock).await?;
     workers.await??;
     job_pods.await??;
+    for check in term_ends {
+        check.await??;
+    }
     migration::check(&store)?;
     strangers::check(&store, lock).await
 }

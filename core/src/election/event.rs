@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::etcd::EtcdEvent;
+use super::etcd::{EtcdEvent, Finding};
 use super::heartbeat::HeartbeatEvent;
 use super::record::RecordEvent;
 use crate::ids::{Identity, OpId};
@@ -15,6 +15,8 @@ use crate::workers::WorkerReport;
 pub enum Event {
     /// etcd answered, or the connection to it has changed.
     Etcd(EtcdEvent),
+    /// An inquiry from [`poll_inquiry`](super::Candidate::poll_inquiry) has ended.
+    Finding(Finding),
     /// The store of the shared record answered, or the record has changed.
     Record(RecordEvent),
     /// The leader or a standby has sent something, or its connection has ended.

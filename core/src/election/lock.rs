@@ -4,13 +4,14 @@
 use std::sync::Arc;
 
 use super::contract::{Directive, LockUpdate, Sight};
-use super::etcd::Alarms;
+use super::etcd::{Alarms, Inquiry};
 use super::etcd_lock::EtcdLock;
 use super::event::Event;
 use super::not_leading::NotLeading;
 use super::outbox::Outbox;
 use super::record_lock::RecordLock;
 use super::settings::{LockKind, Memory, Settings};
+use super::term_log::TermLog;
 use super::view::{CandidateView, EndpointView, KnownLeader, StoreContact};
 use crate::ids::{Address, Identity};
 use crate::time::{ClockReading, Instant};
@@ -48,10 +49,24 @@ impl Lock {
         dispatch!(self, lock => &mut lock.out)
     }
 
+    /// The terms that the lock has shown.
+    pub(super) fn terms(&mut self) -> &mut TermLog {
+        dispatch!(self, lock => &mut lock.terms)
+    }
+
+    /// A record shows by itself how a term ended.
+    pub(super) fn poll_inquiry(&mut self, now: Instant) -> Option<Inquiry> {
+        match self {
+            Self::Etcd(lock) => lock.poll_inquiry(now),
+            Self::Record(_) => None,
+        }
+    }
+
     /// Handles an event from the lock's store.
     pub(super) fn handle_event(&mut self, now: ClockReading, event: Event) {
         match (self, event) {
             (Self::Etcd(lock), Event::Etcd(event)) => lock.handle_event(now, event),
+            (Self::Etcd(lock), Event::Finding(finding)) => lock.on_finding(now.boot, finding),
             (Self::Record(lock), Event::Record(event)) => lock.handle_event(now, event),
             (Self::Etcd(_) | Self::Record(_), other) => unreachable!("{other:?} is not of this lock's store"),
         }

@@ -19,6 +19,8 @@ mod record;
 mod record_lock;
 mod settings;
 mod succession;
+mod term_end;
+mod term_log;
 mod view;
 
 pub use candidate::Candidate;
@@ -41,6 +43,7 @@ pub use record::{
 };
 pub use settings::{AppHealthCheck, Held, LockKind, Memory, Participation, Recovery, Settings};
 pub use succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT};
+pub use term_end::{Leaderless, TermEnd};
 pub use view::{
     CandidateView, DeputyState, DeputyView, EndpointHealth, EndpointView, KnownLeader, Lead, PublicState,
     RECENT_TERMS_MAX, RecentTerm, StoreContact, View,

@@ -11,7 +11,8 @@ use super::not_leading::NotLeading;
 use super::reason::Reason;
 use super::record::RecordError;
 use super::succession::HandoverRefusal;
-use super::view::PublicState;
+use super::term_end::{Leaderless, TermEnd};
+use super::view::{KnownLeader, PublicState};
 use crate::ids::{ClusterId, EndpointId, Epoch, Identity, LeaseId, Revision, Term};
 use crate::workers::WorkerLoss;
 
@@ -44,6 +45,26 @@ pub enum Notice {
     ClaimAnswered(ClaimResult),
     /// This candidate became the leader this long after it had seen the lock free.
     TookOver(Duration),
+    /// A term is over.
+    TermEnded {
+        /// Its leader, which can be this candidate.
+        leader: KnownLeader,
+        /// How it ended.
+        how: TermEnd,
+    },
+    /// After [`TermEnded`](Self::TermEnded): the next term has begun.
+    LeaderReplaced {
+        /// The leader of the term that has ended.
+        former: KnownLeader,
+        /// How that term ended.
+        how: TermEnd,
+        /// For how long nobody led, if anything is known about that.
+        time: Option<Leaderless>,
+        /// This candidate has the next term.
+        is_successor: bool,
+        /// This candidate has released the lock as the deputy.
+        is_deputy: bool,
+    },
     /// This leader stands down, and lets this candidate claim first.
     HandingOver(Identity),
     /// This leader does not hand over to a candidate, and goes on leading.

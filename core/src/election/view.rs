@@ -9,6 +9,7 @@ use super::heartbeat::{NamedDeputy, Peer};
 use super::not_leading::NotLeading;
 use super::readiness::Readiness;
 use super::succession::HandoverAnswer;
+use super::term_end::{Leaderless, TermEnd};
 use crate::ids::{Address, Epoch, Identity, Priority, Term};
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant, Until, WallTime};
@@ -273,6 +274,10 @@ pub struct RecentTerm {
     pub leader: KnownLeader,
     /// When this sidecar first saw it.
     pub seen_at: WallTime,
+    /// How it ended. `None` until this sidecar has seen and judged its end.
+    pub ended: Option<TermEnd>,
+    /// For how long nobody led after it. `None` until the next term begins, or if that is unknown.
+    pub leaderless: Option<Leaderless>,
 }
 
 /// An endpoint's health, as the candidate judges it.

@@ -6,6 +6,7 @@ mod jobs;
 mod labels;
 mod leader_port;
 mod locks;
+mod terms;
 #[cfg(test)]
 mod tests;
 
@@ -35,6 +36,7 @@ use jobs::JobMetrics;
 pub use labels::{PushKind, RequestPath};
 pub use leader_port::{PortMetrics, PortResult, RequestResult};
 use locks::LockMetrics;
+use terms::TermMetrics;
 
 /// A confirmed renewal takes half a millisecond on loopback and ends with the attempt timeout, 3 s at most.
 const RENEWAL_BUCKETS: [f64; 13] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 3.0];
@@ -55,6 +57,7 @@ pub struct Metrics {
     renewal_duration: Histogram,
     claims: IntCounterVec,
     failover: Histogram,
+    terms: TermMetrics,
     etcd_errors: IntCounterVec,
     http_requests: IntCounterVec,
     http_streams: IntGaugeVec,
@@ -122,7 +125,8 @@ impl Metrics {
             claims: factory.counters("bellwether_claims_total", "Claims of the lock, by their result.", &["result"])?,
             failover: factory.histogram(
                 "bellwether_failover_seconds",
-                "From the moment when this candidate sees that the lock is free until its own claim is confirmed.",
+                "From the moment when this candidate sees that the lock is free until its own claim is confirmed. \
+                 For the time without a leader, see bellwether_leaderless_seconds.",
                 &FAILOVER_BUCKETS,
             )?,
             etcd_errors: factory.counters(
@@ -140,6 +144,7 @@ impl Metrics {
                 "Event streams and waiting requests, by kind: events, polls, locks.",
                 "kind",
             )?,
+            terms: TermMetrics::new(&factory)?,
             jobs: JobMetrics::new(&factory)?,
             locks: OnceLock::new(),
             deputy: timings.promise().map(|_| DeputyMetrics::new(&factory)).transpose()?,
@@ -196,12 +201,15 @@ impl Metrics {
             Notice::RenewalFailed(failure) => self.renewals.with_label_values(&[failure.as_str()]).inc(),
             Notice::ClaimAnswered(result) => self.claims.with_label_values(&[result.as_str()]).inc(),
             Notice::TookOver(took) => self.failover.observe(took.as_secs_f64()),
+            Notice::TermEnded { how, .. } => self.terms.count_end(*how),
+            Notice::LeaderReplaced { time, is_successor: true, .. } => self.terms.observe_leaderless(*time),
             Notice::EtcdFailed { operation, kind, .. } => {
                 self.etcd_errors.with_label_values(&[operation.as_str(), kind.as_str()]).inc();
             }
             Notice::DeputyDismissed { why, .. } => self.deputy.iter().for_each(|deputy| deputy.count_dismissal(*why)),
             Notice::ReleasingForLeader(_) => self.deputy.iter().for_each(DeputyMetrics::count_release),
             Notice::LeaderChanged { .. }
+            | Notice::LeaderReplaced { is_successor: false, .. }
             | Notice::DeputyNamed { .. }
             | Notice::DeputyMissing { .. }
             | Notice::StandbySlow { .. }

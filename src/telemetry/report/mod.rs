@@ -7,6 +7,7 @@ mod label;
 mod lasting_fault;
 mod locks;
 mod record;
+mod terms;
 mod transition;
 
 use std::collections::HashMap;
@@ -30,6 +31,7 @@ use label::LabelReporter;
 use lasting_fault::LastingFault;
 pub use locks::LockReporter;
 use record::RecordFailure;
+pub use terms::warning_event;
 use transition::{term_and_epoch, transition};
 
 /// A fault that needs a person is logged again after this time. So the last minutes of a log show it, and still have
@@ -148,7 +150,9 @@ impl Reporter {
             Notice::Renewed(took) => self.renewed(*took),
             Notice::RenewalFailed(failure) => renewal_failed(*failure),
             Notice::ClaimAnswered(result) => claim_answered(*result),
-            Notice::TookOver(took) => info!(took_ms = millis(*took), "claimed the lock after it became free"),
+            Notice::TookOver(took) => debug!(took_ms = millis(*took), "claimed the lock after it became free"),
+            Notice::TermEnded { leader, how } => terms::ended(leader, *how),
+            Notice::LeaderReplaced { former, how, time, .. } => terms::replaced(former, *how, *time),
             Notice::HandingOver(to) => handover::handing_over(to),
             Notice::NotHandingOver { to, why } => handover::not_handing_over(to, why),
             Notice::PreferenceDelayed { successor, wait } => handover::preference_delayed(successor, *wait),

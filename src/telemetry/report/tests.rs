@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use super::*;
 use crate::election::etcd::WatchTarget;
-use crate::election::{Participation, PublicState, Reason};
+use crate::election::{KnownLeader, Leaderless, Participation, PublicState, Reason, TermEnd};
 use crate::ids::{Epoch, Revision};
 use crate::input::shell_word;
 use crate::pod::LabelOffReason;
@@ -165,9 +165,13 @@ fn the_outcome_of_an_ended_stream_is_logged_once() {
 }
 
 #[test]
-fn the_duration_of_a_claim_is_logged_in_milliseconds() {
-    let (log, _) = reported(&[Notice::TookOver(Duration::from_nanos(6_047_601))]);
-    assert!(log[0].contains("took_ms=6.048"), "{}", log[0]);
+fn a_failover_is_logged_with_the_time_without_a_leader_and_not_with_that_of_the_claim() {
+    let claim = Duration::from_nanos(6_047_601);
+    let former = KnownLeader { identity: Identity::new("web-0"), term: Term { epoch: Epoch(4), token: Revision(3) } };
+    let time = Some(Leaderless { min: claim, max: Some(Duration::from_secs(15) + claim) });
+    let replaced = Notice::LeaderReplaced { former, how: TermEnd::Expired, time, is_successor: true, is_deputy: false };
+    let (log, _) = reported(&[Notice::TookOver(claim), replaced]);
+    assert!(log.len() == 1 && log[0].contains("up to 15.0s") && log[0].contains("leaderless_max_ms=15006"), "{log:?}");
 }
 
 #[test]

@@ -22,6 +22,7 @@ pub use self::records::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Recor
 pub use self::survey::{
     ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope, Surveyor,
 };
+use crate::election::etcd::Inquiry;
 use crate::election::{Effect, Event};
 use crate::ids::{Identity, Nonce};
 use crate::kubernetes::{ApiFault, ApiOperation};
@@ -55,6 +56,9 @@ pub type StoreCall<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 pub trait LockAdapter: Send {
     /// Carries out an effect that is for the store. Returns every other effect.
     fn carry_out(&mut self, effect: Effect) -> Option<Effect>;
+
+    /// Starts an inquiry, which ends with [`Event::Finding`]. Only a lock in etcd makes any.
+    fn inquire(&mut self, _inquiry: Inquiry) {}
 
     /// The next thing that happened. Cancel-safe. It fails only with [`StoreError::Bug`].
     fn next_report(&mut self) -> StoreCall<'_, LockReport>;

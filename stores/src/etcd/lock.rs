@@ -15,9 +15,9 @@ use super::error::{EtcdError, call_error};
 use super::keep_alive::KeepAliveRequest;
 use super::keys::ElectionKeys;
 use super::task_report::{TaskReport, report};
-use super::{EtcdConfig, calls, credentials, keep_alive, watch};
+use super::{EtcdConfig, calls, credentials, inquiry, keep_alive, watch};
 use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
-use crate::election::etcd::{CallError, CallErrorKind, EtcdEffect, EtcdEvent, Request, WatchTarget};
+use crate::election::etcd::{CallError, CallErrorKind, EtcdEffect, EtcdEvent, Finding, Inquiry, Request, WatchTarget};
 use crate::election::{Effect, Event};
 use crate::ids::{EndpointId, Identity, LeaseId, Revision, StreamId, WatchId};
 use crate::lock_key::LockKeyName;
@@ -42,8 +42,10 @@ pub struct Etcd {
     connect_timeout: Duration,
     credentials: Credentials,
     endpoints: Vec<Arc<Endpoint>>,
-    /// All tasks of this adapter, so that a panic is noticed and no task outlives the adapter.
+    /// The tasks of this adapter, so that a panic is noticed and no task outlives the adapter.
     tasks: JoinSet<()>,
+    /// The core limits their number: it makes one for the current lease, and one for each recent term.
+    inquiries: JoinSet<Finding>,
     requests_in_flight: usize,
     streams: HashMap<StreamId, StreamHandle>,
     watches: HashMap<WatchId, AbortHandle>,
@@ -89,6 +91,7 @@ impl Etcd {
             credentials,
             endpoints,
             tasks,
+            inquiries: JoinSet::new(),
             requests_in_flight: 0,
             streams: HashMap::new(),
             watches: HashMap::new(),
@@ -204,20 +207,29 @@ impl Etcd {
         }
     }
 
-    /// The next event. Cancel-safe: an event that was not returned is returned next time.
+    /// The next event, for a caller that makes no inquiries. Cancel-safe: an event that was not returned is returned next time.
     ///
     /// # Errors
     /// If one of the adapter's tasks has panicked. This is a bug that must end the process.
     pub async fn next_event(&mut self) -> Result<EtcdEvent, EtcdError> {
         loop {
-            if let Some(event) = self.ready.pop_front() {
+            if let Event::Etcd(event) = self.next_event_or_finding().await? {
                 return Ok(event);
+            }
+        }
+    }
+
+    async fn next_event_or_finding(&mut self) -> Result<Event, EtcdError> {
+        loop {
+            if let Some(event) = self.ready.pop_front() {
+                return Ok(Event::Etcd(event));
             }
             tokio::select! {
                 Some(ended) = self.tasks.join_next() => task_ended(ended)?,
+                Some(found) = self.inquiries.join_next() => return found.map(Event::Finding).map_err(EtcdError::TaskDied),
                 Some(report) = self.inbox.recv() => {
                     if let Some(event) = self.take(report) {
-                        return Ok(event);
+                        return Ok(Event::Etcd(event));
                     }
                 }
             }
@@ -277,8 +289,13 @@ impl LockAdapter for Etcd {
         None
     }
 
+    fn inquire(&mut self, Inquiry { endpoint, subject }: Inquiry) {
+        let (endpoint, keys) = (self.endpoint(endpoint), self.keys.clone());
+        self.inquiries.spawn(async move { inquiry::run(&endpoint, &keys, subject).await });
+    }
+
     fn next_report(&mut self) -> StoreCall<'_, LockReport> {
-        Box::pin(async { Ok(LockReport::Event(Event::Etcd(self.next_event().await?))) })
+        Box::pin(async { Ok(LockReport::Event(self.next_event_or_finding().await?)) })
     }
 
     /// Streams and watches stay open until the core replaces them, because of `EtcdEvent::CredentialsRenewed`.

@@ -9,6 +9,7 @@ mod credentials;
 mod endpoint;
 mod error;
 mod held;
+mod inquiry;
 mod keep_alive;
 mod keys;
 mod lock;

@@ -26,6 +26,9 @@ impl Candidate {
     pub(super) fn update_view(&mut self, now: ClockReading) {
         let leader = self.known_leader(now);
         let (mut since, mut recent_terms) = (self.view.since, self.view.recent_terms.clone());
+        for notice in self.lock.terms().report(&mut recent_terms) {
+            self.lock.out().report(notice);
+        }
         if leader != self.view.leader {
             since = now.wall;
             if let Some(leader) = &leader {
@@ -136,11 +139,12 @@ const fn has_no_other_notice(why: &NotLeading, lock: LockKind) -> bool {
         && matches!(why, Coordinated | IdentityTaken | LeaseDeleted { .. } | RecordDeleted { .. } | LeaseRaised { .. })
 }
 
-/// Adds a term at the front of the list, unless it is already there.
+/// Adds a term at the front of the list, unless it is already there. The terms of another program all have the
+/// token 0, so only an end separates them.
 fn add_recent_term(recent: &mut Vec<RecentTerm>, leader: &KnownLeader, now: ClockReading) {
-    if recent.first().is_some_and(|last| last.leader == *leader) {
+    if recent.first().is_some_and(|last| last.leader == *leader && last.ended.is_none()) {
         return;
     }
-    recent.insert(0, RecentTerm { leader: leader.clone(), seen_at: now.wall });
+    recent.insert(0, RecentTerm { leader: leader.clone(), seen_at: now.wall, ended: None, leaderless: None });
     recent.truncate(RECENT_TERMS_MAX);
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::contract::LockUpdate;
 use super::deputy::{Heartbeat, Standing};
 use super::effect::Effect;
+use super::etcd::Inquiry;
 use super::event::Event;
 use super::heartbeat::HeartbeatEvent;
 use super::leadership::Leadership;
@@ -16,7 +17,7 @@ use super::notice::Notice;
 use super::outbox::Outbox;
 use super::reason::Reason;
 use super::settings::{Memory, Settings};
-use super::view::View;
+use super::view::{StoreContact, View};
 use crate::random::Random;
 use crate::time::{ClockReading, Instant};
 
@@ -54,6 +55,7 @@ impl Candidate {
         if self.leadership.has_stopped() {
             return;
         }
+        self.note_input(now);
         self.expire_right(now);
         let out = self.lock.out();
         match event {
@@ -75,7 +77,7 @@ impl Candidate {
             Event::AppExit => self.leadership.on_application_exit(),
             Event::ClientsGone => self.leadership.on_clients_gone(),
             Event::Heartbeat(event) => self.handle_heartbeat(now, event),
-            Event::Etcd(_) | Event::Record(_) => self.lock.handle_event(now, event),
+            Event::Etcd(_) | Event::Finding(_) | Event::Record(_) => self.lock.handle_event(now, event),
         }
         self.exchange(now);
         self.turn(now);
@@ -84,6 +86,7 @@ impl Candidate {
     /// Does what is due by the clock.
     pub fn handle_timeout(&mut self, now: ClockReading) {
         if !self.leadership.has_stopped() {
+            self.note_input(now);
             self.turn(now);
         }
     }
@@ -104,6 +107,12 @@ impl Candidate {
     /// The next thing to do, in order; `None` once everything has been handed out.
     pub fn poll_effect(&mut self) -> Option<Effect> {
         self.lock.out().pop()
+    }
+
+    /// The next read that would explain how a term in etcd ends. Report its result as [`Event::Finding`]. The election
+    /// works the same if this is never called.
+    pub fn poll_inquiry(&mut self, now: ClockReading) -> Option<Inquiry> {
+        self.lock.poll_inquiry(now.boot)
     }
 
     /// The public state.
@@ -148,6 +157,11 @@ impl Candidate {
         self.update_view(now);
     }
 
+    fn note_input(&mut self, now: ClockReading) {
+        let lacks_store = self.view.contact == StoreContact::Unreachable;
+        self.lock.terms().on_input(now.boot, lacks_store, self.view.leads(now));
+    }
+
     fn standing(&self, now: ClockReading) -> Standing {
         self.leadership.standing(
             now,
@@ -158,6 +172,7 @@ impl Candidate {
     }
 
     fn handle_heartbeat(&mut self, now: ClockReading, event: HeartbeatEvent) {
+        self.lock.terms().on_heartbeat(now.boot, &event);
         let standing = self.standing(now);
         if let Some(heartbeat) = &mut self.heartbeat {
             heartbeat.handle_event(now, event, standing, self.lock.out());

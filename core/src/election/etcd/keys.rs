@@ -92,6 +92,12 @@ impl CandidateKey {
         self.record.as_ref().is_some_and(|record| record.has_worker)
     }
 
+    /// Whether the key names a heartbeat port.
+    #[must_use]
+    pub fn has_peer(&self) -> bool {
+        self.record.as_ref().is_some_and(|record| record.peer.is_some())
+    }
+
     /// The deputy that the key names.
     #[must_use]
     pub fn deputy(&self) -> Option<&NamedDeputy> {

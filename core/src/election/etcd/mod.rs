@@ -2,6 +2,7 @@
 
 mod calls;
 mod errors;
+mod inquiry;
 mod keys;
 mod replies;
 mod settings;
@@ -11,6 +12,7 @@ pub use calls::{
     WatchTarget,
 };
 pub use errors::{CallError, CallErrorKind, Unsupported};
+pub use inquiry::{Deletion, Finding, Inquiry, LeaseTime, REVOKE_WAIT, Subject};
 pub use keys::{CandidateKey, CandidateRecord, HeldKey, LockKey, Vetoes};
 pub use replies::{Alarms, Answer, Body, EtcdEvent, Header, WatchedChange};
 pub use settings::{EtcdKeys, FRONT_SIZE, Layout};

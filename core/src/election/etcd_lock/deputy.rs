@@ -36,7 +36,7 @@ impl EtcdLock {
         self.leader_key.as_ref().filter(|read| read.token == lock.create_revision)
     }
 
-    fn is_at_front(&self) -> bool {
+    pub(super) fn is_at_front(&self) -> bool {
         !self.line.has_front_without(self.keys.front, &self.settings.identity)
     }
 

@@ -40,6 +40,7 @@ mod standby_lease;
 mod status;
 mod stores;
 mod successor;
+mod term_ends;
 mod veto;
 mod watches;
 
@@ -47,10 +48,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::contract::{Directive, LeadershipLink, LockTask, LockUpdate};
-use super::etcd::{Alarms, Call, CallError, CallErrorKind, EtcdEvent, EtcdKeys, Operation};
+use super::etcd::{Alarms, Call, CallError, CallErrorKind, EtcdEvent, EtcdKeys, Operation, WatchedChange};
 use super::notice::Notice;
 use super::outbox::Outbox;
 use super::settings::{LockKind, Settings};
+use super::term_log::TermLog;
 use super::view::{CandidateView, EndpointView};
 use crate::ids::{EndpointId, Revision};
 use crate::time::{ClockReading, Instant};
@@ -77,6 +79,7 @@ use release::ReleaseState;
 use resume::Recovering;
 use stores::StoreComparison;
 use successor::KnownSuccessor;
+use term_ends::TermEnds;
 use veto::KnownVeto;
 use watches::Watches;
 
@@ -87,6 +90,7 @@ pub(super) struct EtcdLock {
     settings: Arc<Settings>,
     keys: EtcdKeys,
     pub(super) out: Outbox,
+    pub(super) terms: Box<TermLog>,
     link: LeadershipLink,
 
     // What this candidate holds, and what it does with it.
@@ -120,6 +124,7 @@ pub(super) struct EtcdLock {
     alarms: Alarms,
     history: History,
     raft_term: Option<KnownRaftTerm>,
+    term_ends: Box<TermEnds>,
 
     // How it asks the store.
     endpoints: EndpointPool,
@@ -140,6 +145,7 @@ impl EtcdLock {
             settings,
             keys,
             out,
+            terms: Box::default(),
             link: LeadershipLink::new(directive),
             lease: LeaseState::None,
             own_key: OwnKey::default(),
@@ -164,6 +170,7 @@ impl EtcdLock {
             alarms: Alarms::default(),
             history: History::EMPTY,
             raft_term: None,
+            term_ends: Box::default(),
             endpoints,
             comparison: StoreComparison::new(now.boot),
             contact: Contact::default(),
@@ -178,7 +185,12 @@ impl EtcdLock {
     pub(super) fn handle_event(&mut self, now: ClockReading, event: EtcdEvent) {
         if let Some(header) = event.header() {
             self.note_revision(&event, header);
+            self.term_ends.on_header(now.boot, header);
         }
+        let is_watched = matches!(
+            event,
+            EtcdEvent::WatchChanged { change: WatchedChange::LockPut(_) | WatchedChange::Deleted(_), .. }
+        );
         match event {
             EtcdEvent::Answered { id, result } => self.on_answered(now, id, result),
             EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds } => {
@@ -191,6 +203,7 @@ impl EtcdLock {
             EtcdEvent::CredentialsRenewed => self.on_credentials_renewed(now),
             EtcdEvent::Connected(endpoint) => self.on_connected(endpoint),
         }
+        self.follow_term(now.boot, is_watched);
     }
 
     /// Stores what leadership wants from now on. Returns whether that has changed.

@@ -100,6 +100,7 @@ impl EtcdLock {
             self.note_free_lock_for_successor(header.revision);
         }
         self.on_lock_observed(now, header.revision, lock);
+        self.note_term_read(now.boot);
         if !self.observed_lock.is_known() {
             // The read is older than the last release, so it was ignored.
             self.reads.back_off(now.boot, &mut self.out.random);

@@ -39,6 +39,7 @@ impl RecordLock {
         if !self.observed.update(now, at, record, source, was_last_holder) {
             return;
         }
+        self.follow_term(now, source);
         self.reads.on_record_seen();
         self.entry.on_list_seen(
             self.observed.standbys(),

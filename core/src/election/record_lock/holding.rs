@@ -109,7 +109,11 @@ impl RecordLock {
         let spec =
             RecordSpec { holder: None, duration, acquired: timestamp, renewed: timestamp, ..record.spec.clone() };
         self.hold.on_release_sent(self.observed.server());
-        let note = RecordNote { successor: self.successor_to_write(), ..record.note.clone() };
+        let mut note = RecordNote { successor: self.successor_to_write(), ..record.note.clone() };
+        if let Some(term) = note.term.as_mut().filter(|term| term.holder == self.me) {
+            // This shows the standbys that the release is not the deputy's.
+            term.deputy = None;
+        }
         self.write(now, WriteKind::Release, RecordWrite { spec, note, ..self.write_over(record) });
     }
 

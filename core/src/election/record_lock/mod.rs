@@ -28,6 +28,7 @@ mod resume;
 mod standbys;
 mod status;
 mod successor;
+mod term_ends;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,12 +38,14 @@ use super::outbox::Outbox;
 use super::reason::Reason;
 use super::record::{Holder, RecordEvent, RecordKind};
 use super::settings::Settings;
+use super::term_log::TermLog;
 use crate::time::{ClockReading, Instant};
 use dead_standbys::DeadStandbys;
 use deputy::StatedDeputy;
 use parts::{
     Campaign, Contact, History, Hold, Inheritance, ListEntry, ObservedRecord, Reads, RecordWatch, Source, Writes,
 };
+use term_ends::LastRenewal;
 
 /// The lock as this candidate knows it, and the state for claiming, renewing and releasing it. Each of the [parts] keeps
 /// its own fields right. The methods of this type say what one part means for the others.
@@ -51,6 +54,7 @@ pub(super) struct RecordLock {
     settings: Arc<Settings>,
     kind: RecordKind,
     pub(super) out: Outbox,
+    pub(super) terms: Box<TermLog>,
     link: LeadershipLink,
     /// What this process writes as the holder.
     me: Holder,
@@ -66,6 +70,7 @@ pub(super) struct RecordLock {
     history: History,
     dead_standbys: DeadStandbys,
     stated_deputy: Option<Box<StatedDeputy>>,
+    last_renewal: Option<Box<LastRenewal>>,
 
     // How it talks to the store.
     contact: Contact,
@@ -85,6 +90,7 @@ impl RecordLock {
         Self {
             kind,
             out,
+            terms: Box::default(),
             link: LeadershipLink::new(directive),
             me: Holder::of(&settings.identity, settings.nonce),
             hold: Hold::new(now.boot, settings.timings),
@@ -95,6 +101,7 @@ impl RecordLock {
             history: History::EMPTY,
             dead_standbys: DeadStandbys::default(),
             stated_deputy: None,
+            last_renewal: None,
             contact: Contact::new(now.boot),
             watch: RecordWatch::new(now.boot, kind),
             reads: Reads::new(now.boot),

@@ -2,6 +2,7 @@
 
 use super::RecordLock;
 use crate::election::not_leading::NotLeading;
+use crate::election::record::SharedRecord;
 use crate::election::view::{CandidateView, KnownLeader, StoreContact};
 use crate::ids::{Address, Revision, Term};
 use crate::time::{ClockReading, Instant};
@@ -16,10 +17,15 @@ impl RecordLock {
     /// The leader, if it is another candidate. An old record may name an earlier one.
     pub(in crate::election) fn other_leader(&self, now: ClockReading) -> Option<KnownLeader> {
         let record = self.observed.record().filter(|_| !self.observed.is_old())?;
-        let holder = record.holder().filter(|holder| **holder != self.me)?;
-        if now.boot >= self.observed.free_from()? {
+        if record.holder() == Some(&self.me) || now.boot >= self.observed.free_from()? {
             return None;
         }
+        self.leader_of(record)
+    }
+
+    /// The holder that this record names, with its term.
+    pub(super) fn leader_of(&self, record: &SharedRecord) -> Option<KnownLeader> {
+        let holder = record.holder()?;
         // A term of an earlier epoch would look higher than the terms of this one.
         let token =
             record.term().filter(|term| term.epoch >= self.settings.epoch).map_or(Revision(0), |term| term.token);

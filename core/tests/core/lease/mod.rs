@@ -14,4 +14,5 @@ mod restored;
 mod resuming;
 pub mod stage;
 mod taking;
+mod term_ends;
 pub mod test_store;

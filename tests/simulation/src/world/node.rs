@@ -393,6 +393,7 @@ impl NodeProcess {
             }
             Event::Stop
             | Event::AppHealthCause(_)
+            | Event::Finding(_)
             | Event::ClientsGone
             | Event::PodCondition(_)
             | Event::WorkFinished { .. }

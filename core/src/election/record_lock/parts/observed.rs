@@ -122,6 +122,11 @@ impl ObservedRecord {
         }
     }
 
+    /// When this process learned that the process of this holder has ended.
+    pub fn gone_since(&self, holder: &Holder) -> Option<Instant> {
+        self.gone.as_ref().filter(|(gone, _)| gone == holder).map(|(_, noticed)| *noticed)
+    }
+
     /// Stores the state of the record at this version, unless a newer one is known. Returns whether it was stored.
     /// `was_last_holder`: if the record was deleted, this process held it then, so there is nobody to wait for.
     pub fn update(
