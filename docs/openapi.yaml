@@ -782,6 +782,14 @@ paths:
             type: string
             minLength: 1
             maxLength: 255
+        - name: command_hash
+          in: query
+          description: >-
+            Two hexadecimal digits of a hash of the command or function. If this invocation is skipped because the same replica has started
+            this scheduled time with a different hash, the response has a `warning`. A renewal does not need this parameter.
+          schema:
+            type: string
+            pattern: '^[0-9a-fA-F]{2}$'
         - &by
           name: by
           in: query
@@ -2191,7 +2199,8 @@ components:
         warning:
           type: string
           description: >-
-            A sign that the replicas may be configured differently. It appears if the last run had a different `program` or schedule. It
+            A sign that the replicas may be configured differently. It appears if the last run had a different `program` or schedule, or
+            if this replica has started the same scheduled time with a different `command_hash`. It
             also appears if this invocation is skipped and its `slot` (by default the sidecar's clock) is long after the run began. The
             threshold is a twentieth of the job's interval, but at least 50 seconds and at most 10 minutes.
         ask_again_in_ms:

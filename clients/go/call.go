@@ -111,6 +111,7 @@ var newerParameters = []struct {
 }{
 	{[]string{"outcome"}, "no other replica takes over when the leader's work fails"},
 	{[]string{"retry_failed"}, "a failed run is not repeated"},
+	{[]string{"command_hash"}, "it cannot warn if two functions share a job's name"},
 	{
 		[]string{"stop_within", "busy", "leaving", "failing"},
 		"a shard that must move waits only for its last answer, and no alert shows shards that fail",

@@ -3,11 +3,14 @@ package bellwether
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"path"
+	"reflect"
+	"runtime"
 	"strings"
 	"time"
 )
@@ -103,6 +106,7 @@ func (s *Sidecar) Once(ctx context.Context, job Job, work Work) (ran bool, err e
 	}
 	r := &jobRun{call: c, path: "/once/" + job.Name, ttl: cmp.Or(job.TTL, defaultTTL), id: url.Values{}}
 	r.id.Set("run", newUUID())
+	r.command = commandHash(work)
 	if job.Again {
 		r.repeats = repeatAny
 	} else if job.RetryFailed {
@@ -126,6 +130,17 @@ func (s *Sidecar) Once(ctx context.Context, job Job, work Work) (ran bool, err e
 	return how != notStarted, err
 }
 
+// commandHash lets the sidecar warn if two functions share a job's name.
+func commandHash(work Work) string {
+	function := runtime.FuncForPC(reflect.ValueOf(work).Pointer())
+	// Inlining can give one closure several names, so its place identifies it. A method value has only a name.
+	id := function.Name()
+	if file, line := function.FileLine(function.Entry()); strings.HasSuffix(file, ".go") {
+		id = fmt.Sprintf("%s:%d", path.Base(file), line)
+	}
+	return fmt.Sprintf("%02x", sha256.Sum256([]byte(id))[0])
+}
+
 var errSkipped = errors.New("another process has this run")
 
 // repeats says which runs a start may repeat. Its value is a part of the query.
@@ -144,6 +159,7 @@ type jobRun struct {
 	id      url.Values
 	times   url.Values
 	repeats repeats
+	command string
 	// The last texts that were logged. A renewal can repeat them.
 	report, warning string
 }
@@ -152,7 +168,7 @@ type jobRun struct {
 func (r *jobRun) post(ctx context.Context) (answer, error) {
 	target := r.path + "?" + r.id.Encode() + "&" + r.times.Encode()
 	if !r.id.Has("by") {
-		target += string(r.repeats)
+		target += string(r.repeats) + "&command_hash=" + r.command
 	}
 	a, err := r.ask(ctx, http.MethodPost, target, answerTimeout)
 	if err != nil {

@@ -38,6 +38,7 @@ func TestARenewalRepeatsTheStartUntilItIsRefused(t *testing.T) {
 	}
 	requests := s.seen("/report?")
 	first, last := requests[0], requests[len(requests)-1]
+	first, _, _ = strings.Cut(first, "&command_hash=")
 	if strings.Replace(first, "?", "?by=web-0&", 1) != last || parameter(first, "slot") == "" ||
 		parameter(first, "schedule") != job.Schedule || parameter(first, "timezone") != job.Timezone {
 		t.Error(requests)
@@ -151,5 +152,30 @@ func TestASkipIsLoggedIfTheRunHasFailedOrIsLost(t *testing.T) {
 		if _, err := s.Once(background, hourly, never(t)); err != nil || len(s.seen("the reason")) != warnings {
 			t.Error(trouble, err, s.seen(""))
 		}
+	}
+}
+
+type twoJobs struct{}
+
+func (twoJobs) report(context.Context, *Hold) error  { return nil }
+func (twoJobs) cleanup(context.Context, *Hold) error { return nil }
+
+func TestEachFunctionHasItsOwnHashAndAnOldSidecarGetsNone(t *testing.T) {
+	t.Parallel()
+	refusedParameters.Delete("command_hash")
+	s := serve(t, func(request *http.Request) reply {
+		if request.URL.Query().Has("command_hash") {
+			return reply{400, `{"error":"\"command_hash\" is not a parameter of this call"}`}
+		}
+		return reply{409, `{"yours":false}`}
+	})
+	for _, work := range []Work{twoJobs{}.report, twoJobs{}.report, twoJobs{}.cleanup} {
+		if _, err := s.Once(background, Job{Name: "report", Every: time.Hour}, work); err != nil {
+			t.Fatal(err)
+		}
+	}
+	hash := func(index int) string { return parameter(s.seen("command_hash=")[index], "command_hash") }
+	if len(hash(0)) != 2 || hash(0) != hash(1) || hash(0) == hash(2) || len(s.seen("share a job's name")) != 1 {
+		t.Error(s.seen(""))
 	}
 }

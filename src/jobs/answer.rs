@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::StartAnswer;
+use crate::ids::Identity;
 use crate::input::HumanDuration;
 use crate::named::Named as _;
 use crate::once::{
@@ -81,7 +82,7 @@ pub struct AnswerJson {
     /// What this start must tell a person. No other start gets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<String>,
-    /// Says that the last run was of another program, or had another schedule, or that a skipped start is late.
+    /// Says that the last run had another program, command or schedule, or that a skipped start is late.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
     /// This run, or the one that prevents it.
@@ -241,6 +242,23 @@ impl StartAnswer {
             None => format!("any run within half of the interval ({})", HumanDuration(every.interval())),
         };
         Some(format!("this start is for {}, and {rule} counts as the same", seconds(mine)))
+    }
+
+    /// The warning for a start that is skipped because its own machine, `me`, has run another command for the same scheduled
+    /// time. Between machines or between runs, the arguments of one job may differ.
+    pub(super) fn other_command_warning(&self, me: &Identity) -> Option<String> {
+        let Self { answer, start, record, .. } = self;
+        let is_skipped =
+            matches!(answer, StartDecision::NotYours(RefusalReason::Taken | RefusalReason::TakenForNow(_)));
+        let differs = record.command_hash.zip(start.command_hash).is_some_and(|(its, mine)| its != mine);
+        let is_new_start = !start.again && start.taken_by.is_none();
+        (is_skipped && is_new_start && differs && record.by == *me && other_program(record, start).is_none()).then(|| {
+            format!(
+                "{me} has already started a different command or function under this name for {}; if these are two jobs, \
+                 give each its own name",
+                seconds(record.slot)
+            )
+        })
     }
 
     /// The warning for a skipped start that its scheduler may have meant as a run of its own. A start that names its

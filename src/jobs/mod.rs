@@ -87,7 +87,7 @@ pub struct StartAnswer {
     pub record: JobRecord,
     /// What this start must tell a person.
     pub report: Option<String>,
-    /// Says that the last run was of another program, or had another schedule, or that a skipped start is late.
+    /// Says that the last run had another program, command or schedule, or that a skipped start is late.
     pub warning: Option<String>,
 }
 
@@ -136,12 +136,13 @@ impl Jobs {
             report,
             warning,
         };
-        if let Some(late) = answer.late_warning(job, now) {
+        let other_command = answer.other_command_warning(self.memory().identity());
+        for warning in other_command.into_iter().chain(answer.late_warning(job, now)) {
             // A start that watches the run asks many times.
             if answer.ask_again_in().is_none() {
-                warn!(%job, warning = late, "a start of a scheduled job is skipped");
+                warn!(%job, warning, "a start of a scheduled job is skipped");
             }
-            answer.warning = Some(answer.warning.iter().cloned().chain([late]).collect::<Vec<_>>().join("; "));
+            answer.warning = Some(answer.warning.iter().cloned().chain([warning]).collect::<Vec<_>>().join("; "));
         }
         Ok(answer)
     }

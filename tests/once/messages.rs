@@ -70,6 +70,32 @@ async fn a_run_that_hangs_and_then_dies_is_reported_each_time_once() -> Result<(
 }
 
 #[test]
+fn two_commands_of_one_machine_for_one_scheduled_time_get_a_warning() -> Result<()> {
+    let fixture = OnceFixture::new()?;
+    let sidecar = fixture.sidecar("a", &[])?;
+    let api = format!("http://{}", sidecar.http());
+    for job in ["direct", "through-sidecar"] {
+        let flags = [job, "--every", "24h"];
+        let line = |machine, script| {
+            let is_direct = job == "direct" || machine != "a";
+            let mut line =
+                if is_direct { fixture.once(machine, &flags) } else { once(&[&flags[..], &["--api", &api]].concat()) };
+            line.args(["--", "/bin/sh", "-c", script]);
+            line
+        };
+        expect(line("a", ": report"), 0, "")?;
+        expect(line("a", ": report"), 0, "")?;
+        expect(line("b", ": report for b"), 0, "")?;
+        expect(line("a", ": cleanup"), 0, "warning: a has already started a different command")?;
+    }
+    // An argument may contain the date.
+    expect(due(&fixture, 2)("a", &[], ": monday"), 0, "")?;
+    let (_, _, said) = finish(due(&fixture, 1)("a", &[], ": tuesday"))?;
+    ensure!(!said.contains("different command"), "{said}");
+    Ok(())
+}
+
+#[test]
 fn another_program_under_the_same_name_gets_a_warning() -> Result<()> {
     let fixture = OnceFixture::new()?;
     let line = |command: &[&str]| {
@@ -78,7 +104,7 @@ fn another_program_under_the_same_name_gets_a_warning() -> Result<()> {
         line
     };
     expect(line(&["true", "one"]), 0, "")?;
-    expect(line(&["/bin/true", "other"]), 0, "")?;
+    expect(line(&["/bin/true", "other"]), 0, "a different command")?;
     expect(line(&["false"]), 0, r#"warning: a ran "true" under this name, and this start has "false""#)
 }
 

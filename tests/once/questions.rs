@@ -140,6 +140,7 @@ fn an_invalid_request_is_refused_with_an_example() -> Result<()> {
         (format!("/once/nightly?every=24h&run={run}&slot=2099-01-01T00:00:00Z"), "half of every (24h)"),
         (format!("/once/nightly?schedule=@hourly&run={run}&slot=2099-01-01T00:00:00Z"), "the schedule's interval (1h)"),
         (format!("/once/nightly?every=24h&run={run}&take_over=true"), "ttl is missing"),
+        (format!("/once/nightly?every=24h&run={run}&command_hash=0123abcd"), "two hexadecimal digits"),
         (format!("/once/nightly?every=24h&run={run}&retry=1"), "not a parameter"),
         (format!("/once/nightly?schedule=0+2&run={run}"), "schedule: \"0 2\""),
         (format!("/once/nightly?schedule=@daily&every=24h&run={run}"), "replaces every"),

@@ -144,16 +144,19 @@ async fn with_a_sidecar_that_cannot_retry_a_failed_or_lost_run_is_no_success() -
     tokio::spawn(axum::serve(listener, routes).into_future());
     tokio::task::spawn_blocking(move || {
         let start = due(&fixture, 1, Some(&api));
-        let retry = |script, expected| {
+        let retry = |script, expected, warnings| {
             let (code, _, said) = finish(start(&["--retry-failed"], script))?;
-            ensure!(code == expected && said.matches("does not know --retry-failed").count() == 1, "{code}: {said}");
+            ensure!(
+                code == expected && said.matches("does not know --retry-failed").count() == warnings,
+                "{code}: {said}"
+            );
             Ok(())
         };
-        retry("exit 3", 3)?;
-        retry("true", 75)?;
-        retry("true", 75)?;
+        retry("exit 3", 3, 0)?;
+        retry("true", 75, 1)?;
+        retry("true", 75, 1)?;
         kill_after_a_renewal(&fixture, &sidecar, start(&["--again"], LONG_WORK))?;
-        retry("true", 75)
+        retry("true", 75, 0)
     })
     .await?
 }

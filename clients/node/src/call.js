@@ -19,6 +19,7 @@ export const RETRY = 100;
 const NEWER_PARAMETERS = [
   { names: ["outcome"], effect: "no other replica takes over when the leader's work fails" },
   { names: ["retry_failed"], effect: "a failed run is not repeated" },
+  { names: ["command_hash"], effect: "it cannot warn if two functions share a job's name" },
   {
     names: ["stop_within", "busy", "leaving", "failing"],
     effect: "a shard that must move waits only for its last answer, and no alert shows shards that fail",

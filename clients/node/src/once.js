@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { Call } from "./call.js";
 import { HOUR, now, sleepUntil } from "./clock.js";
 import { duration } from "./connection.js";
@@ -57,13 +58,15 @@ export function defineJob(client, name, options, work) {
   checkDuration("ttl", ttl, TTL_MIN, HOUR);
   check(typeof retryFailed === "boolean", "retryFailed", retryFailed, "true or false");
   const times = readTimes(options);
+  // It lets the sidecar warn if two functions share the job's name. A bound function has a name, but no source.
+  const commandHash = createHash("sha256").update(`${work.name} ${work}`).digest("hex").slice(0, 2);
 
   /**
    * @param {Repeats} repeats
    * @returns {Promise<Awaited<T> | undefined>}
    */
   async function start(repeats) {
-    const run = new Run(new Call(client(), `job ${name}`, signal), name, times, ttl, repeats);
+    const run = new Run(new Call(client(), `job ${name}`, signal), name, times, ttl, repeats, commandHash);
     try {
       const right = await run.take().catch(async (error) => {
         run.call.givesUp(error);
@@ -106,6 +109,7 @@ class Run {
   #query;
   #ttl;
   #repeats;
+  #commandHash;
   /** @type {string | undefined} */
   #by;
   /** @type {Record<string, unknown>} */
@@ -117,8 +121,9 @@ class Run {
    * @param {ReturnType<typeof readTimes>} times
    * @param {number} ttl
    * @param {Repeats} repeats
+   * @param {string} commandHash
    */
-  constructor(call, name, times, ttl, repeats) {
+  constructor(call, name, times, ttl, repeats, commandHash) {
     this.call = call;
     this.#name = name;
     this.#path = `/once/${name}`;
@@ -129,12 +134,14 @@ class Run {
     this.#query = { ...times, run: call.id, ttl: duration(ttl), slot: isLastRun ? undefined : slot };
     this.#ttl = ttl;
     this.#repeats = repeats;
+    this.#commandHash = commandHash;
   }
 
   /** @param {AbortSignal | undefined} signal */
   async #ask(signal) {
     const repeats = { none: {}, failed: { retry_failed: "true" }, any: { again: "true" } }[this.#repeats];
-    const query = { ...this.#query, ...(this.#by === undefined ? repeats : { by: this.#by }) };
+    const start = { ...repeats, command_hash: this.#commandHash };
+    const query = { ...this.#query, ...(this.#by === undefined ? start : { by: this.#by }) };
     const answer = await this.call.ask({ method: "POST", path: this.#path, query }, [200, 409, 503], signal);
     if (!answer) return {};
     const { status, body } = answer;

@@ -189,9 +189,22 @@ test("once repeats its run and slot, adds its own `by`, and gives each report on
   assert.equal(await job(), 1797732000n);
   const starts = requests.filter((request) => !givesBack(request)).map(({ query }) => query);
   assert.equal(starts[0].timezone, "Etc/GMT+1");
-  assert.deepEqual([starts[1], starts.at(-1)], [starts[0], { ...starts[0], by: "a" }]);
+  const { command_hash: hash, ...repeated } = starts[0];
+  assert.match(hash, /^[\da-f]{2}$/);
+  assert.deepEqual([starts[1], starts.at(-1)], [starts[0], { ...repeated, by: "a" }]);
   assert.deepEqual(requests.at(-1).query, { run: starts[0].run, by: "a", exit_code: "0" });
   assert.deepEqual(warnings, ["bellwether: job name: it was lost", "bellwether: job name: another schedule"]);
+});
+
+test("each function of a job has its own hash, and an old sidecar gets none", async (t) => {
+  const refusal = [400, { error: '"command_hash" is not a parameter of this call' }];
+  const reply = ({ query }) => (query.command_hash ? refusal : [409, { yours: false }]);
+  const { sidecar, requests, warnings } = await stage(t, reply);
+  for (const work of [() => "report", () => "report", () => "cleanup"]) await sidecar.once("name", EVERY, work)();
+  const [first, same, other] = requests.map(({ query }) => query.command_hash).filter(Boolean);
+  assert.equal(first, same);
+  assert.notEqual(first, other);
+  assert.equal(warnings.length, 1);
 });
 
 test("once skips a run that another start has", async (t) => {

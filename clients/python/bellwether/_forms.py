@@ -15,6 +15,7 @@ from ._blocks import Block
 from ._errors import SettingError, Stopped, log
 from ._exits import is_failure
 from ._hold import EXPIRED, Hold
+from ._process import command_hash
 from ._rights import Repeat, Right
 from ._settings import check_arguments, check_result, check_work
 from ._stop import Event
@@ -86,17 +87,19 @@ class RepeatedRun(Form):
 class Job:
     """A decorator. A call that is skipped returns None."""
 
-    def __init__(self, new_run: Callable[[Repeat | None], Right], repeat: Repeat | None, stop: Event | None) -> None:
-        self._usual = Form(lambda: new_run(repeat), stop)
-        self._again = RepeatedRun(lambda: new_run(Repeat.ANY), stop)
+    def __init__(
+        self, new_run: Callable[[Repeat | None, str], Right], repeat: Repeat | None, stop: Event | None
+    ) -> None:
+        self._new_run, self._repeat, self._stop = new_run, repeat, stop
 
     @overload
     def __call__(self, work: Callable[P, Coroutine[Any, Any, T]]) -> JobFunction[P, Coroutine[Any, Any, T | None]]: ...
     @overload
     def __call__(self, work: Callable[P, T]) -> JobFunction[P, T | None]: ...
     def __call__(self, work: Callable[..., Any]) -> Any:
-        job = self._usual._decorate(work)
-        job.again = self._again._decorate(work)
+        command = command_hash(work)
+        job = Form(lambda: self._new_run(self._repeat, command), self._stop)._decorate(work)
+        job.again = RepeatedRun(lambda: self._new_run(Repeat.ANY, command), self._stop)._decorate(work)
         return job
 
 

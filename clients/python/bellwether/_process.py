@@ -1,10 +1,14 @@
-"""How this process names itself to the sidecar, so that `bellwether status` shows who holds a lock."""
+"""How this process names itself and its jobs' functions to the sidecar."""
 
 from __future__ import annotations
 
+import functools
+import hashlib
+import inspect
 import os
 import sys
 from pathlib import PurePath
+from typing import Any, Callable
 
 # The sidecar keeps no more.
 LONGEST_PROGRAM = 64
@@ -16,3 +20,15 @@ def this_process() -> dict[str, object]:
     name = script.parent.name if script.name == "__main__.py" else script.name
     # A file's name need not be UTF-8.
     return {"pid": os.getpid(), "program": (name or "python")[:LONGEST_PROGRAM].encode(errors="replace").decode()}
+
+
+def command_hash(work: Callable[..., Any]) -> str:
+    """Lets the sidecar warn if two functions share a job's name. All processes of an application get the same value."""
+    work = inspect.unwrap(work)
+    if isinstance(work, functools.partial):
+        return command_hash(work.func)
+    # The name of a module is `__main__` in some processes, and all lambdas have the same name.
+    code = getattr(work, "__code__", None)
+    place = (PurePath(code.co_filename).name, code.co_firstlineno) if inspect.iscode(code) else None
+    name = getattr(work, "__qualname__", type(work).__qualname__)
+    return hashlib.sha256(ascii((place, name)).encode()).hexdigest()[:2]

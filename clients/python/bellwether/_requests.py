@@ -27,6 +27,7 @@ TOO_OLD = "is too old or no sidecar: this package needs Bellwether 0.3.0 or newe
 NEWER = {
     ("outcome",): "the lead stays on a replica whose work has failed",
     ("retry_failed",): "a run that has failed is not repeated",
+    ("command_hash",): "it cannot warn if two functions share a job's name",
     ("stop_within", "busy", "leaving", "failing"): "a move waits only for valid_for, and status shows no failing shard",
     # The application loses nothing, so nobody is warned.
     ("pid", "program"): "",

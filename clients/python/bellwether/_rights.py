@@ -248,9 +248,11 @@ class Run(Right):
     # Outlasts a restart of the sidecar or an election in the store.
     SHORTEST_PATIENCE = 60
 
-    def __init__(self, contact: Contact, name: str, times: dict[str, str], ttl: float, repeat: Repeat | None) -> None:
+    def __init__(
+        self, contact: Contact, name: str, times: dict[str, str], ttl: float, repeat: Repeat | None, command_hash: str
+    ) -> None:
         super().__init__(contact, f"job {name!r}", f"/once/{name}")
-        self._name, self._ttl, self._repeat = name, ttl, repeat
+        self._name, self._ttl, self._repeat, self._command_hash = name, ttl, repeat, command_hash
         # Without it, a late retry would take the next scheduled time.
         slot = datetime.now(timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
         self._start = {**times, "slot": slot, "ttl": milliseconds(ttl)}
@@ -266,7 +268,7 @@ class Run(Right):
         give_up = self._began + max(self.SHORTEST_PATIENCE, 2 * self._ttl)
         query = {**self._start, self._repeat.value: "true"} if self._repeat else self._start
         while True:
-            answer = self._post(query)
+            answer = self._post({**query, "command_hash": self._command_hash})
             if answer.status == 409 and self._is_skipped(answer):
                 return None
             cause = answer.error

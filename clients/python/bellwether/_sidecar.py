@@ -96,7 +96,11 @@ class Sidecar:
         name, times = check.job_name(name), check.job_times(schedule, timezone, every)
         validity = check.seconds("ttl", ttl, 2, HOUR)
         usual = Repeat.FAILED if check.switch("retry_failed", retry_failed) else None
-        return Job(lambda repeat: Run(self._contact(), name, times, validity, repeat), usual, check.event(stop))
+
+        def new_run(repeat: Repeat | None, command_hash: str) -> Run:
+            return Run(self._contact(), name, times, validity, repeat, command_hash)
+
+        return Job(new_run, usual, check.event(stop))
 
     def shards(
         self,

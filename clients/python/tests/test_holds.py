@@ -283,9 +283,20 @@ class Jobs(Case):
         self.script = [unknown, unknown, self.after(LONG / 4, yes())]
         self.run_job(self.silence)
         first, *_, take, renewal, end = (request.query for request in self.requests)
-        self.assertEqual((take, renewal), (first, {**first, "by": "a"}))
+        self.assertEqual(take, first)
+        self.assertRegex(first.pop("command_hash"), "^[0-9a-f]{2}$")
+        self.assertEqual(renewal, {**first, "by": "a"})
         self.assertEqual(end, {"run": first["run"], "by": "a", "exit_code": "0"})
         self.assertEqual(self.warnings.count("job 'report': a run was lost"), 1)
+
+    def test_each_function_has_its_own_hash_and_an_old_sidecar_gets_none(self) -> None:
+        self.script = [(400, {"error": '"command_hash" is not a parameter of this call'}), TAKEN] * 3
+        for work in (print, print, dir):
+            self.run_job(work)
+        first, same, other = (request.query["command_hash"] for request in self.requests[::2])
+        self.assertEqual(first, same)
+        self.assertNotEqual(first, other)
+        self.assertEqual(sum("share a job's name" in warning for warning in self.warnings), 1)
 
     def test_a_skipped_run_returns_none_and_reports_no_end(self) -> None:
         self.script = [TAKEN]

@@ -184,6 +184,7 @@ mod tests {
             last_success: None,
             neighbours: None,
             program: None,
+            command_hash: None,
             report: None,
         }
     }

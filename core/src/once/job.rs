@@ -186,6 +186,29 @@ impl Neighbours {
     }
 }
 
+/// A hash of a command with its arguments, or of a function. Arguments can be secret, so it has only eight bits: one in 256
+/// guesses matches it by chance. It must have no changing salt, because each new value would reveal eight more bits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct CommandHash(pub u8);
+
+impl CommandHash {
+    /// Reads two hexadecimal digits.
+    ///
+    /// # Errors
+    /// When the text is anything else.
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
+        let is_valid = text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let hash = u8::from_str_radix(text, 16).ok().filter(|_| is_valid);
+        hash.map(Self).ok_or("must have exactly two hexadecimal digits, because a longer hash could reveal an argument")
+    }
+}
+
+impl fmt::Display for CommandHash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:02x}", self.0)
+    }
+}
+
 /// A request: may this start begin?
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartRequest {
@@ -207,6 +230,8 @@ pub struct StartRequest {
     pub named_time: Option<WallTime>,
     /// The file name of the program.
     pub program: Option<Arc<str>>,
+    /// It tells two commands with the same program apart.
+    pub command_hash: Option<CommandHash>,
     /// In a renewal: the replica that took the run. A sidecar can restart under another identity.
     pub taken_by: Option<Identity>,
 }
@@ -225,6 +250,7 @@ impl StartRequest {
             retry_failed: false,
             named_time: None,
             program: None,
+            command_hash: None,
             taken_by: None,
         }
     }

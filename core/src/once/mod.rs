@@ -15,7 +15,7 @@ mod runner;
 mod trouble;
 
 pub use history::{History, JOBS_MAX};
-pub use job::{JobInterval, JobName, KeepAlive, Neighbours, RunId, SAME_TIME_WITHIN, StartRequest};
+pub use job::{CommandHash, JobInterval, JobName, KeepAlive, Neighbours, RunId, SAME_TIME_WITHIN, StartRequest};
 pub use record::{JobRecord, RunState, STARTS_MAX};
 pub use request::{
     JobAnswer, JobMemory, JobObstacle, JobRequest, JobStep, JobTask, JobWrite, StartDecision, TRIES_MAX,

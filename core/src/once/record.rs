@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use strum::IntoStaticStr;
 
-use super::job::{JobInterval, KeepAlive, Neighbours, RunId, StartRequest};
+use super::job::{CommandHash, JobInterval, KeepAlive, Neighbours, RunId, StartRequest};
 use super::trouble::{Report, Trouble};
 use crate::ids::Identity;
 use crate::time::WallTime;
@@ -37,6 +37,8 @@ pub struct JobRecord {
     pub neighbours: Option<Neighbours>,
     /// The file name of the program.
     pub program: Option<Arc<str>>,
+    /// It tells two commands with the same program apart.
+    pub command_hash: Option<CommandHash>,
     /// The last report, on this run or on the one before.
     pub report: Option<Report>,
 }
@@ -87,6 +89,7 @@ impl JobRecord {
             last_success: last.and_then(|last| last.last_success),
             neighbours: ask.neighbours,
             program: ask.program.clone(),
+            command_hash: ask.command_hash,
             report: None,
         }
     }

@@ -30,6 +30,12 @@ impl JobMemory {
         Self { me, history: History::default(), failovers: Failovers::default() }
     }
 
+    /// The name of this replica in the records.
+    #[must_use]
+    pub const fn identity(&self) -> &Identity {
+        &self.me
+    }
+
     /// Whether no request has read a record yet.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -25,8 +25,14 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct JobClient {
     job: JobName,
     backend: JobBackend,
-    /// A sidecar has refused `retry_failed`.
-    sidecar_cannot_retry: Cell<bool>,
+    missing_feature: Cell<Option<MissingFeature>>,
+}
+
+/// The most important parameter that an older sidecar has refused.
+#[derive(Clone, Copy)]
+pub(super) enum MissingFeature {
+    CommandHash,
+    RetryFailed,
 }
 
 enum JobBackend {
@@ -49,15 +55,15 @@ impl JobClient {
             Target::Sidecar(address, wanted) => JobBackend::Sidecar(address.clone(), wanted.clone()),
             Target::Store { store, identity } => JobBackend::Store(Box::new(Jobs::without_sidecar(&**store, identity))),
         };
-        Self { job: config.job.clone(), backend, sidecar_cannot_retry: Cell::new(false) }
+        Self { job: config.job.clone(), backend, missing_feature: Cell::new(None) }
     }
 
     pub(super) const fn job(&self) -> &JobName {
         &self.job
     }
 
-    pub(super) const fn sidecar_cannot_retry(&self) -> bool {
-        self.sidecar_cannot_retry.get()
+    pub(super) const fn missing_feature(&self) -> Option<MissingFeature> {
+        self.missing_feature.get()
     }
 
     /// Asks whether the command may start, or continue.
@@ -86,9 +92,16 @@ impl JobClient {
         let path = path(&self.job, question);
         let newer = format!("{path}&{}", newer_parameters(question));
         let retries = is_retry(question);
-        let mut answer = post(address, &format!("{newer}{}", if retries { "&retry_failed=true" } else { "" })).await;
+        let retrying = format!("{newer}{}", if retries { "&retry_failed=true" } else { "" });
+        let hash = question.command_hash.filter(|_| question.taken_by.is_none());
+        let newest = hash.map_or_else(|| retrying.clone(), |hash| format!("{retrying}&command_hash={hash}"));
+        let mut answer = post(address, &newest).await;
+        if hash.is_some() && answer.as_ref().is_ok_and(is_of_an_old_sidecar) {
+            self.missing_feature.set(Some(MissingFeature::CommandHash));
+            answer = post(address, &retrying).await;
+        }
         if retries && answer.as_ref().is_ok_and(is_of_an_old_sidecar) {
-            self.sidecar_cannot_retry.set(true);
+            self.missing_feature.set(Some(MissingFeature::RetryFailed));
             answer = post(address, &newer).await;
         }
         let is_old = answer.as_ref().is_ok_and(is_of_an_old_sidecar);

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::cmp::Ordering;
 use std::io::{self, IsTerminal as _};
 
+use super::job_client::MissingFeature;
 use crate::cli::exit::Exit;
 use crate::cli::output::print_error;
 use crate::cli::standalone::timed_out;
@@ -54,9 +55,19 @@ impl<'a> Messages<'a> {
         }
     }
 
-    pub(super) fn warn_of_old_sidecar(&mut self) {
-        if !std::mem::replace(&mut self.has_warned_of_sidecar, true) {
-            self.say("warning: the sidecar does not know --retry-failed, so a failed run is not repeated; update it");
+    /// An old sidecar is a lasting condition, so cron hears of it only if it has cost this start its retry.
+    pub(super) fn warn_of_old_sidecar(&mut self, missing: MissingFeature) {
+        let (effect, affects_this_start) = match missing {
+            MissingFeature::CommandHash => ("cannot warn if two commands share a job's name", false),
+            MissingFeature::RetryFailed => (
+                "does not know --retry-failed, so a failed run is not repeated",
+                self.answer.as_ref().is_some_and(|it| !it.yours && it.run.exit_code.is_some_and(|code| code != 0)),
+            ),
+        };
+        if (affects_this_start || io::stderr().is_terminal())
+            && !std::mem::replace(&mut self.has_warned_of_sidecar, true)
+        {
+            self.say(&format!("warning: the sidecar {effect}; update it"));
         }
     }
 

@@ -4,11 +4,12 @@ mod job_client;
 mod messages;
 
 use std::cell::RefCell;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io;
 
 use bellwether_core::command::{CommandEnd, StopTimes};
 use futures_util::future::LocalBoxFuture;
+use ring::digest::{SHA256, digest};
 
 use self::job_client::JobClient;
 use self::messages::Messages;
@@ -19,7 +20,9 @@ use super::sidecar_client::AskFault;
 use super::standalone::{StartError, finish, name_of, prepare, random};
 use crate::clock;
 use crate::input::ConfigFault;
-use crate::once::{CommandOutcome, RunId, Runner, RunnerReply, RunnerRequest, RunnerWarning, StartRequest};
+use crate::once::{
+    CommandHash, CommandOutcome, RunId, Runner, RunnerReply, RunnerRequest, RunnerWarning, StartRequest,
+};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{JobTimes, OnceConfig, OnceFlags, OnceRun, OnceTask};
 use crate::time::WallTime;
@@ -93,7 +96,18 @@ fn start_request(run: &OnceRun, program: &OsStr, now: WallTime) -> Result<StartR
         JobTimes::Schedule(schedule) => StartRequest::scheduled(id, schedule.around(now).ok_or(StartError::Clock)?),
     };
     let program = name_of(program).map(Into::into);
-    Ok(StartRequest { again: run.again, retry_failed: run.retry_failed, program, ..ask })
+    Ok(StartRequest {
+        again: run.again,
+        retry_failed: run.retry_failed,
+        program,
+        command_hash: Some(hash_of(&run.command)),
+        ..ask
+    })
+}
+
+/// No argument can contain a zero byte, so that byte keeps the words apart.
+fn hash_of(command: &[OsString]) -> CommandHash {
+    CommandHash(digest(&SHA256, command.join(OsStr::new("\0")).as_encoded_bytes()).as_ref()[0])
 }
 
 async fn forget(client: &JobClient) -> Exit {
@@ -127,10 +141,10 @@ impl CommandAdapter<Runner> for JobAdapter<'_> {
                 RunnerRequest::Start => {
                     let (reply, body) = self.client.ask(&start).await;
                     let mut messages = self.messages.borrow_mut();
-                    if self.client.sidecar_cannot_retry() {
-                        messages.warn_of_old_sidecar();
-                    }
                     messages.answered(&start, &reply, body);
+                    if let Some(missing) = self.client.missing_feature() {
+                        messages.warn_of_old_sidecar(missing);
+                    }
                     RunnerReply::Start(reply)
                 }
                 RunnerRequest::End(ending) => {

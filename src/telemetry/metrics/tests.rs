@@ -49,6 +49,7 @@ fn all_metrics() -> Metrics {
         last_success: Some(now.wall),
         neighbours: None,
         program: None,
+        command_hash: None,
         report: None,
     };
     metrics.observe_job(&JobName::parse("nightly").expect("the name is valid"), &record, None);

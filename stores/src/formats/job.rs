@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::version::format_version;
 use crate::ids::Identity;
-use crate::once::{JobInterval, JobRecord, KeepAlive, Neighbours, Report, RunId, RunState, Trouble};
+use crate::once::{CommandHash, JobInterval, JobRecord, KeepAlive, Neighbours, Report, RunId, RunState, Trouble};
 use crate::timestamps::{millis, timestamp, wall_time};
 
 /// It is raised whenever an older program would misread what a newer one writes.
@@ -44,6 +44,8 @@ struct RecordJson {
     next_slot: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     program: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    command_hash: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     report: Option<ReportJson>,
 }
@@ -103,6 +105,7 @@ pub fn record_json(record: &JobRecord) -> String {
         previous_slot: record.neighbours.map(|it| timestamp(it.previous)),
         next_slot: record.neighbours.map(|it| timestamp(it.next)),
         program: record.program.as_deref().map(str::to_owned),
+        command_hash: record.command_hash.map(|hash| hash.to_string()),
         report: record.report.as_ref().map(|report| ReportJson {
             to: report.to.to_string(),
             at: timestamp(report.at),
@@ -153,6 +156,7 @@ fn from_json(json: &RecordJson) -> Option<JobRecord> {
         },
         neighbours: neighbours.map(|(previous, next)| Neighbours { previous, next }),
         program: json.program.as_deref().map(Into::into),
+        command_hash: json.command_hash.as_deref().and_then(|text| CommandHash::parse(text).ok()),
         report: json.report.as_ref().and_then(report_from_json),
     })
 }
@@ -186,6 +190,7 @@ mod tests {
             last_success: Some(at(-86_400)),
             neighbours: None,
             program: None,
+            command_hash: None,
             report: None,
         }
     }

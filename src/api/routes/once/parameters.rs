@@ -9,13 +9,13 @@ use crate::api::refusal::Refusal;
 use crate::ids::Identity;
 use crate::input::{HumanDuration, parse_duration};
 use crate::jobs::schedule::{Schedule, Zone};
-use crate::once::{Ending, JobInterval, KeepAlive, Neighbours, RunId, StartRequest};
+use crate::once::{CommandHash, Ending, JobInterval, KeepAlive, Neighbours, RunId, StartRequest};
 use crate::time::WallTime;
 use crate::timestamps::parse_time;
 
 const EXAMPLE: &str = "?every=24h&run=$(uuidgen)";
 const EXAMPLE_OF_AN_END: &str = "/end?run=<the id>&exit_code=0";
-const NAMES: [&str; 13] = [
+const NAMES: [&str; 14] = [
     "run",
     "schedule",
     "timezone",
@@ -28,6 +28,7 @@ const NAMES: [&str; 13] = [
     "ttl",
     "take_over",
     "program",
+    "command_hash",
     "by",
 ];
 /// The longest file name. Identities are shorter.
@@ -59,6 +60,7 @@ pub(super) fn read_ask(uri: &Uri, now: WallTime) -> Result<StartRequest, Refusal
         retry_failed: query.read("retry_failed", read_switch)?.unwrap_or(false),
         named_time: query.read("slot", read_time)?,
         program: query.read("program", |text| read_name(text).map(Into::into))?,
+        command_hash: query.read("command_hash", CommandHash::parse)?,
         taken_by: read_taken_by(&query)?,
         ..ask
     })
