@@ -47,12 +47,21 @@ pub fn init(config: LogConfig) {
     init_with(config.format, filter(config.level));
 }
 
-/// cron sends a mail for every line of output. So a job logs only what needs a person: errors, the warnings about the
-/// table and the encryption in PostgreSQL, and those about an old etcd or a missing permission in it.
+/// The sources of warnings that would be the same in every run: an old etcd or a missing permission in it, and the
+/// encryption and the table in PostgreSQL.
+const LASTING_TARGETS: [&str; 4] = [
+    "bellwether_stores::etcd::version",
+    "bellwether_stores::etcd::claims::layouts",
+    "bellwether_stores::postgres::tls",
+    "bellwether_stores::postgres::lasting",
+];
+
+/// cron sends a mail for every line of output. So a job logs only errors and the warnings of PostgreSQL's adapter, and
+/// lasting conditions only on a terminal.
 pub fn init_for_job() {
-    let warnings =
-        ["bellwether_stores::postgres", "bellwether_stores::etcd::claims::layouts", "bellwether_stores::etcd::version"];
-    init_with(LogFormat::Text, filter(LogLevel::Error).with_targets(warnings.map(|it| (it, LevelFilter::WARN))));
+    let lasting = if io::stderr().is_terminal() { LevelFilter::WARN } else { LevelFilter::ERROR };
+    let filter = filter(LogLevel::Error).with_target("bellwether_stores::postgres", LevelFilter::WARN);
+    init_with(LogFormat::Text, filter.with_targets(LASTING_TARGETS.map(|target| (target, lasting))));
 }
 
 fn init_with(format: LogFormat, filter: Targets) {

@@ -13,7 +13,7 @@ use support::process::{stat_of, tree_of};
 use support::sidecar::Lock;
 use support::{Proxy, figure, wait_for};
 
-use crate::fixture::{OnceFixture, TTL, begin, finish, once, once_at, without_advice_on_etcd};
+use crate::fixture::{OnceFixture, TTL, begin, finish, once, once_at};
 
 const DAILY: [&str; 5] = ["nightly", "--every", "24h", "--lease-ttl", TTL];
 const TAKE_OVER: [&str; 6] = ["nightly", "--every", "24h", "--lease-ttl", TTL, "--take-over"];
@@ -38,7 +38,6 @@ pub fn one_of_five_racing_starts_runs_the_command_and_the_others_print_nothing(
         starts.into_iter().map(|start| start.join().expect("the thread does not panic")).collect::<Result<Vec<_>>>()
     })?;
     outcomes.sort();
-    outcomes[4].2 = without_advice_on_etcd(&outcomes[4].2);
     let expected = ["", "", "", "", "race 1\n"].map(|output| (0, output.to_owned(), String::new()));
     ensure!(outcomes == expected, "{outcomes:?}");
     let late = start()?;

@@ -102,15 +102,10 @@ pub fn finish(mut command: Command) -> Result<(i32, String, String)> {
     Ok((status.code().context("the process was ended by a signal")?, text(stdout), text(stderr)))
 }
 
-/// This machine's etcd may be an old one. Then the start that gets the run warns of it.
-pub fn without_advice_on_etcd(stderr: &str) -> String {
-    stderr.split_inclusive('\n').filter(|line| !line.contains("etcd issue 20418")).collect()
-}
-
 /// Runs a command to its end, and checks its exit code and a part of its stderr. An empty part: there is no message.
 pub fn expect(command: Command, exit_code: i32, message: &str) -> Result<()> {
     let (code, _, stderr) = finish(command)?;
-    let is_silent = without_advice_on_etcd(&stderr).is_empty();
+    let is_silent = stderr.is_empty();
     let is_right = code == exit_code && stderr.contains(message) && is_silent == message.is_empty();
     ensure!(is_right, "expected {exit_code} and {message:?}, got {code} and {stderr:?}");
     Ok(())

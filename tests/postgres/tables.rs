@@ -65,7 +65,9 @@ fn a_role_with_another_search_path_keeps_its_table() -> Result<()> {
     server.sql(&format!("ALTER ROLE {USER} SET search_path = tenant"))?;
     assert_eq!(leader_for_newcomer(&url)?, "test");
     let late = once(&url, "a", &JOB).output()?;
-    assert!(late.stdout.is_empty() && String::from_utf8_lossy(&late.stderr).contains("the only one"), "{late:?}");
+    assert!(late.stdout.is_empty() && late.stderr.is_empty(), "{late:?}");
+    let said = support::terminal::stderr_of(once(&url, "a", &JOB))?;
+    assert!(said.contains("the only one"), "{said}");
     assert_eq!(server.sql(SCHEMAS)?, "public");
 
     // Now the search_path finds a table, but not the one with this election.

@@ -11,7 +11,7 @@ const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const WARNING: &str = "can answer a read with old data";
 
 #[tokio::test]
-async fn lock_and_once_warn_of_an_old_etcd_if_the_election_does() -> Result<()> {
+async fn lock_and_once_warn_of_an_old_etcd_only_on_a_terminal_and_if_the_election_does() -> Result<()> {
     let store = LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
     let version = store.etcd()?.version().await?;
     let sidecar = Sidecar::start(&store.sidecar(BINARY, "a").with(&["--log-level", "debug"]))?;
@@ -19,12 +19,21 @@ async fn lock_and_once_warn_of_an_old_etcd_if_the_election_does() -> Result<()> 
     wait_for("the election's advice", || Ok(!advice().is_empty()))?;
     let expected = usize::from(advice().contains(WARNING));
     for words in [&["lock", "migrate", "--lease-ttl", "60s"][..], &["once", "nightly", "--every", "24h"]] {
-        let mut command = Command::new(BINARY);
-        command.env_clear().args(words).args(["--election", "versions"]).args(store.arguments());
-        let output = command.args(["--", "/bin/true"]).output()?;
-        let said = String::from_utf8(output.stderr)?;
+        let command = |election| {
+            let mut command = Command::new(BINARY);
+            command
+                .env_clear()
+                .args(words)
+                .args(["--election", election])
+                .args(store.arguments())
+                .args(["--", "/bin/true"]);
+            command
+        };
+        let from_cron = command("cron").output()?;
+        ensure!(from_cron.status.success() && from_cron.stderr.is_empty(), "{from_cron:?}");
+        let said = support::terminal::stderr_of(command("terminal"))?;
         let warnings = said.lines().filter(|line| line.contains(WARNING) && line.contains(&version)).count();
-        ensure!(output.status.success() && warnings == expected, "{words:?} on etcd {version}: {said}");
+        ensure!(warnings == expected, "{words:?} on etcd {version}: {said}");
     }
     Ok(())
 }

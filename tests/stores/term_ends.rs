@@ -76,7 +76,8 @@ pub fn check_with_deputy(store: &LockStore, lock: Lock) -> Result<()> {
     wait_for("the second deputy", || Ok(deputy_of(&killed)?.is_some()))?;
     killed.kill9()?;
     let term = expect_end(&last, "killed", &["released_by_deputy"])?;
-    ensure!(term["leaderless_max_ms"].as_u64() >= Some(3000), "{term}");
+    // The failover time counts from the last ping, and a renewal may have come after that.
+    ensure!(term["leaderless_max_ms"].as_u64() >= Some(2000), "{term}");
     let seen: &[&str] = if lock == Lock::Etcd { &["released_by_deputy"] } else { &["released_by_deputy", "unknown"] };
     expect_end(&observer, "killed", seen).map(drop)
 }

@@ -1,6 +1,7 @@
 //! Sends the requests about one lock: to a running sidecar, or to a session of this process.
 
 use std::cell::RefCell;
+use std::io::{self, IsTerminal as _};
 use std::os::fd::BorrowedFd;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -55,7 +56,7 @@ impl OwnSession {
                 print_error(&format!("warning: {}\n", locks::why_deleted(wait)));
             } else if let LockNotice::LeaseLimited(raise) = notice {
                 self.1.borrow_mut().on_limit(raise.from, clock::now().boot.after(raise.remaining));
-                print_error(&format!("warning: {}\n", locks::why_limited(raise)));
+                warn_on_terminal(&locks::why_limited(raise));
             }
         };
         let (mut driver, mut work) = (std::pin::pin!(driver.run(note)), std::pin::pin!(work));
@@ -74,8 +75,7 @@ impl LockAsker {
             Target::Sidecar(address, wanted) => (Backend::Sidecar(address.clone(), wanted.clone()), None),
             Target::Store { store, identity } => {
                 let (epoch, if_behind) = config.epoch.map_or((Epoch(0), IfBehind::Follow), |it| (it, IfBehind::Refuse));
-                let warn = |why: &str| print_error(&format!("warning: {}\n", printable(why)));
-                let claims = EpochGuard::new(store.claims(ClaimsUser::Command), epoch, if_behind, warn);
+                let claims = EpochGuard::new(store.claims(ClaimsUser::Command), epoch, if_behind, warn_on_terminal);
                 let (identity, timings) = (identity.clone(), config.timings);
                 let seed = u64::try_from(random >> 64).expect("half of the bits are left");
                 let settings = LockSettings { identity, epoch, timings, store: claims.capabilities(), seed };
@@ -194,6 +194,13 @@ impl LockAsker {
         if let Backend::Store(client, _) = &self.backend {
             client.stop();
         }
+    }
+}
+
+/// For a condition that outlasts this run. cron would send a mail about it for every run.
+fn warn_on_terminal(why: &str) {
+    if io::stderr().is_terminal() {
+        print_error(&format!("warning: {}\n", printable(why)));
     }
 }
 

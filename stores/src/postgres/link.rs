@@ -246,7 +246,12 @@ impl Link {
             );
         }
         for warning in &primary.table.warnings {
-            warn!(%table, "{}", printable(warning));
+            if primary.table.is_urgent {
+                warn!(%table, "{}", printable(warning));
+            } else {
+                // `once` and `lock` show this target only on a terminal.
+                warn!(target: "bellwether_stores::postgres::lasting", %table, "{}", printable(warning));
+            }
         }
     }
 

@@ -47,6 +47,8 @@ pub(super) struct Table {
     pub(super) name: String,
     pub(super) server: Server,
     pub(super) warnings: Vec<String>,
+    /// One of the warnings appears only once, explains why nothing starts, or shows that the election is split in two.
+    pub(super) is_urgent: bool,
 }
 
 pub(super) async fn prepare(session: &mut Session, database: &Database) -> Result<Table, PostgresError> {
@@ -90,13 +92,16 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
         check(table, &catalog.user, database.is_only_read)?;
     }
     database.known().table = Some(table.name());
+    let mut is_urgent = is_new || rival.is_some();
     let mut warnings: Vec<_> = [choice_warning(table, &catalog), rights_warning(table, &catalog, is_new), rival].into();
     warnings.push(second_table_warning(&catalog).filter(|_| is_new && !catalog.is_schema_marked));
     warnings.push(table.is_copy.then(|| IS_COPY.to_owned()));
     if catalog.has_synchronous_names {
-        warnings.push(replica_warning(session, database).await);
+        let no_replica = replica_warning(session, database).await;
+        is_urgent |= no_replica.is_some();
+        warnings.push(no_replica);
     }
-    Ok(Table { name: table.name(), server, warnings: warnings.into_iter().flatten().collect() })
+    Ok(Table { name: table.name(), server, warnings: warnings.into_iter().flatten().collect(), is_urgent })
 }
 
 async fn choose(session: &mut Session, database: &Database, catalog: &Catalog) -> Result<TableChoice, PostgresError> {

@@ -141,7 +141,9 @@ fn a_command_that_loses_its_lock_names_the_limit_of_its_lease() -> Result<()> {
     let mut server = Postgres::start()?;
     let commands = Commands::new(&["--postgres-url", &server.url()], None)?;
     ensure!(commands.start("6s", "true")?.wait_exit()?.success());
-    commands.loses_its_lock("60s", || server.kill9(), "its lease was only 6s").map(drop)
+    let said = commands.loses_its_lock("60s", || server.kill9(), "its lease was only 6s")?;
+    ensure!(!said.contains("named locks keep to"), "cron would mail this for every run: {said}");
+    Ok(())
 }
 
 #[test]

@@ -43,6 +43,7 @@ mod skip;
 pub mod stall;
 pub mod starve;
 pub mod state_dir;
+pub mod terminal;
 pub mod tools;
 pub mod tutorial;
 mod wait;

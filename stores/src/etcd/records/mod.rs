@@ -60,7 +60,7 @@ impl Records for RecordKeys {
                 self.check_one_store(&known).await?;
             }
             let written = self.change(&known, conditions, TxnOp::put(key, write.content.as_str(), None)).await?;
-            // cron mails each warning, so only the start that has got the run checks this.
+            // The check costs a request, and a start that is skipped relies on no read.
             if written.is_some() && write.purpose == WritePurpose::ClaimOutsideElection {
                 Box::pin(check_version(known.in_use())).await;
             }
