@@ -287,3 +287,25 @@ mod tests {
         assert_eq!(Instant::from_nanos(1).since(Instant::from_nanos(2)), Duration::ZERO);
     }
 }
+
+/// Shows a duration in the format of the flags, rounded down to milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HumanDuration(pub Duration);
+
+impl fmt::Display for HumanDuration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut rest_ms = self.0.as_millis();
+        if rest_ms == 0 {
+            return f.write_str("0s");
+        }
+        // The largest unit is hours: older releases read this text, and they do not know days.
+        for (unit, unit_ms) in [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)] {
+            let count = rest_ms / unit_ms;
+            if count > 0 {
+                write!(f, "{count}{unit}")?;
+            }
+            rest_ms %= unit_ms;
+        }
+        Ok(())
+    }
+}

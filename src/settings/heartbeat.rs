@@ -123,7 +123,7 @@ mod tests {
             ("--failover-time 1s", "choose at least 2s"),
             ("--failover-time 3", "--failover-time: "),
             ("--lease-ttl 3s", "lower --failover-time or raise --lease-ttl"),
-            ("--stop-timeout 10s -- true", "choose at most 1.4s, or raise --failover-time"),
+            ("--stop-timeout 10s -- true", "choose at most 1s400ms, or raise --failover-time"),
             ("--session-ttl 1s", "--session-ttl: 1s is not possible"),
             ("--heartbeat-port 4043", "write for example 0.0.0.0:4043"),
             ("--heartbeat-port :0", "has port 0"),

@@ -98,21 +98,29 @@ pub(super) fn parse_timings(
 fn check_validity_with_deputy(flags: &TimingFlags, timings: &Timings, faults: &mut Faults) {
     let Some(promise) = timings.promise().filter(|_| flags.answer_validity.is_set()) else { return };
     let most = promise.failover_time.saturating_sub(promise.margin + promise.stop_time + PING_INTERVAL);
+    let within_margin = if flags.safety_margin.is_set() { most } else { promise.margin.max(ANSWER_VALIDITY_DEFAULT) };
     if timings.answer_validity() > most {
         let why = format!(
             "{} does not fit into --failover-time {}, because each answer must have expired before the deputy releases \
              the lock; raise --failover-time, or choose at most {}",
             HumanDuration(timings.answer_validity()),
             HumanDuration(promise.failover_time),
-            HumanDuration(most)
+            HumanDuration(most.min(within_margin))
         );
         faults.refuse(&[&flags.answer_validity], &why);
-    } else if !flags.safety_margin.is_set() && timings.answer_validity() > promise.margin.max(ANSWER_VALIDITY_DEFAULT) {
+    } else if timings.answer_validity() > within_margin {
+        // The margin would grow to the validity, and the failover time must hold both.
+        let validity = timings.answer_validity();
+        let fix = if validity * 2 <= most + promise.margin {
+            format!("add --safety-margin {}, or a shorter one if all clients read valid_for_ms", HumanDuration(validity))
+        } else {
+            format!("choose at most {}, or raise --failover-time", HumanDuration(within_margin))
+        };
         let why = format!(
-            "{validity} is above the margin of {} that --failover-time leaves, so a client that acts until its next poll \
-             could overlap the next leader; add --safety-margin {validity}, or a shorter one if all clients read valid_for_ms",
+            "{} is above the margin of {} that --failover-time leaves, so a client that acts until its next poll could \
+             overlap the next leader; {fix}",
+            HumanDuration(validity),
             HumanDuration(promise.margin),
-            validity = HumanDuration(timings.answer_validity())
         );
         faults.refuse(&[&flags.answer_validity], &why);
     }
@@ -199,7 +207,19 @@ mod tests {
         assert_eq!(timings.promise().map(|it| it.margin), Some(Duration::from_secs(5)));
         assert_eq!(timings.of_sessions().safety_margin(), Duration::from_secs(5));
         assert!(fault(&format!("{polls} --session-ttl 5s")).ends_with("raise --session-ttl"));
-        assert!(fault("--lease-ttl 30s --answer-validity 5s --failover-time 7s").contains("add --safety-margin 5s"));
+    }
+
+    #[test]
+    fn the_advice_for_a_long_validity_is_accepted() {
+        for (refused, advice, followed) in [
+            ("3s --answer-validity 2s", "choose at most 1s,", "3s --answer-validity 1s"),
+            ("3s --answer-validity 3s", "choose at most 1s", "3s --answer-validity 1s"),
+            ("5s --answer-validity 2s", "add --safety-margin 2s", "5s --answer-validity 2s --safety-margin 2s"),
+        ] {
+            let said = fault(&format!("--advertise a --failover-time {refused}"));
+            assert!(said.contains(advice), "{said}");
+            config(&format!("--advertise a --failover-time {followed}"));
+        }
     }
 
     #[test]

@@ -81,8 +81,8 @@ fn all_faults_are_reported_at_once() {
             "--etcd-endpoints: \"http://b:2\" is listed twice; leave one out",
             "--identity: \"a/b\" contains '/', which separates the parts of etcd keys; leave it out",
             "--epoch: \"none\" is not a whole number from 0 to 18446744073709551615; write for example 1",
-            "--lease-ttl: 4s is too short for two renewal attempts: --keepalive-interval 1.333333333s + 2 × \
-             --attempt-timeout 666.666666ms + --safety-margin 3s = 5.666666665s > 4s; raise --lease-ttl or lower one \
+            "--lease-ttl: 4s is too short for two renewal attempts: --keepalive-interval 1s333ms + 2 × \
+             --attempt-timeout 666ms + --safety-margin 3s = 5s666ms > 4s; raise --lease-ttl or lower one \
              of the others",
             "--answer-validity: 11s > --drain-timeout 10s: a release waits until the last answer has expired, so \
              --drain-timeout must be at least as long; lower --answer-validity or raise --drain-timeout (set by \
@@ -97,7 +97,7 @@ fn all_faults_are_reported_at_once() {
 #[test]
 fn a_flag_wins_over_its_variable() {
     let said = run_with(&[&MINIMAL[..], &["--ttl", "1s"]].concat(), &[("BELLWETHER_LEASE_TTL", "nonsense")]);
-    assert_eq!(faults(&said), ["--lease-ttl: 1s is out of range; choose 2s to 3600s"]);
+    assert_eq!(faults(&said), ["--lease-ttl: 1s is out of range; choose 2s to 1h"]);
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn the_ca_certificate_is_read_before_anything_is_started() {
     assert_eq!(
         fault_with_tls(&[]),
         "--etcd-ca-file: is missing; https endpoints need the PEM file of the authority that signed etcd's \
-         certificates (kubeadm keeps it in /etc/kubernetes/pki/etcd/ca.crt)"
+         certificates, which etcdctl takes as --cacert"
     );
     assert_eq!(
         with(&text),

@@ -1,6 +1,5 @@
 //! Durations as people write them in flags: `15s`, `500ms`, `1m30s`.
 
-use std::fmt;
 use std::time::Duration;
 
 use crate::input::FaultPhrase;
@@ -57,33 +56,12 @@ fn split_while(text: &str, belongs: impl Fn(char) -> bool) -> (&str, &str) {
     text.split_at(text.find(|c| !belongs(c)).unwrap_or(text.len()))
 }
 
-/// Shows a duration in the format that [`parse_duration`] reads, rounded down to milliseconds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HumanDuration(pub Duration);
-
-impl fmt::Display for HumanDuration {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut rest_ms = self.0.as_millis();
-        if rest_ms == 0 {
-            return f.write_str("0s");
-        }
-        // The largest unit is hours: older releases read this text, and they do not know days.
-        for (unit, unit_ms) in UNITS.into_iter().skip(1) {
-            let count = rest_ms / u128::from(unit_ms);
-            if count > 0 {
-                write!(f, "{count}{unit}")?;
-            }
-            rest_ms %= u128::from(unit_ms);
-        }
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::input::HumanDuration;
 
     #[test]
     fn the_documented_forms_are_understood() {

@@ -9,7 +9,8 @@ mod names;
 mod text;
 
 pub use self::declaration::{Flags, Takes};
-pub use self::duration::{HumanDuration, parse_duration};
+pub use self::duration::parse_duration;
+pub use bellwether_core::time::HumanDuration;
 pub use self::environment::{
     ElectionVariables, LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, StoreEnvironment, VARIABLE_PREFIX, text_of, variable,
 };

@@ -5,18 +5,31 @@ use std::time::Duration;
 use thiserror::Error;
 
 use super::limits::{FAILOVER_TIME_MIN, LEASE_TTL_MAX, LEASE_TTL_MIN, PROMISED_RIGHT_MIN, TIMING_MIN};
+use crate::time::HumanDuration;
 
 /// One relation that does not hold, with both sides in the text.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum TimingFault {
     /// Too short or too long.
-    #[error("--lease-ttl: {0:?} is out of range; choose {LEASE_TTL_MIN:?} to {LEASE_TTL_MAX:?}")]
+    #[error(
+        "--lease-ttl: {given} is out of range; choose {LEASE_TTL_MIN:?} to {most}",
+        given = HumanDuration(*.0),
+        most = HumanDuration(LEASE_TTL_MAX)
+    )]
     LeaseTtlRange(Duration),
     /// A session is a lease, and has the same limits.
-    #[error("--session-ttl: {0:?} is not possible; choose whole seconds, {LEASE_TTL_MIN:?} to {LEASE_TTL_MAX:?}")]
+    #[error(
+        "--session-ttl: {given} is not possible; choose whole seconds, {LEASE_TTL_MIN:?} to {most}",
+        given = HumanDuration(*.0),
+        most = HumanDuration(LEASE_TTL_MAX)
+    )]
     SessionTtl(Duration),
     /// A session could not be renewed in time.
-    #[error("--safety-margin: {margin:?} leaves too little of --session-ttl {session_ttl:?}; raise --session-ttl")]
+    #[error(
+        "--safety-margin: {margin} leaves too little of --session-ttl {session_ttl}; raise --session-ttl",
+        margin = HumanDuration(*.margin),
+        session_ttl = HumanDuration(*.session_ttl)
+    )]
     MarginOutlastsSession {
         /// `--session-ttl`
         session_ttl: Duration,
@@ -24,12 +37,17 @@ pub enum TimingFault {
         margin: Duration,
     },
     /// Too short to replace a deputy in.
-    #[error("--failover-time: {0:?} is too short; choose at least {FAILOVER_TIME_MIN:?}")]
+    #[error(
+        "--failover-time: {given} is too short; choose at least {FAILOVER_TIME_MIN:?}",
+        given = HumanDuration(*.0)
+    )]
     FailoverTooShort(Duration),
     /// The lease would end first, so the deputy would gain nothing.
     #[error(
-        "--failover-time: {failover_time:?} is not shorter than --lease-ttl {lease_ttl:?}, after which another replica \
-         takes over anyway; lower --failover-time or raise --lease-ttl"
+        "--failover-time: {failover_time} is not shorter than --lease-ttl {lease_ttl}, after which another replica \
+         takes over anyway; lower --failover-time or raise --lease-ttl",
+        failover_time = HumanDuration(*.failover_time),
+        lease_ttl = HumanDuration(*.lease_ttl)
     )]
     FailoverOutlastsLease {
         /// P: `--failover-time`
@@ -39,9 +57,11 @@ pub enum TimingFault {
     },
     /// The margin leaves too little of a promise.
     #[error(
-        "--safety-margin: {margin:?} does not fit into --failover-time {failover_time:?}, because the leader also stops \
+        "--safety-margin: {margin} does not fit into --failover-time {failover_time}, because the leader also stops \
          that long before its deputy releases the lock; --failover-time must be {PROMISED_RIGHT_MIN:?} longer than the \
-         margin, so raise it"
+         margin, so raise it",
+        margin = HumanDuration(*.margin),
+        failover_time = HumanDuration(*.failover_time)
     )]
     MarginOutlastsPromise {
         /// P: `--failover-time`
@@ -51,8 +71,11 @@ pub enum TimingFault {
     },
     /// The work must be able to end before the deputy releases the lock.
     #[error(
-        "--stop-timeout: {stop_time:?} does not fit into --failover-time {failover_time:?}, because the work must have \
-         ended before the deputy releases the lock; choose at most {most:?}, or raise --failover-time"
+        "--stop-timeout: {stop_time} does not fit into --failover-time {failover_time}, because the work must have \
+         ended before the deputy releases the lock; choose at most {most}, or raise --failover-time",
+        stop_time = HumanDuration(*.stop_time),
+        failover_time = HumanDuration(*.failover_time),
+        most = HumanDuration(*.most)
     )]
     StopOutlastsPromise {
         /// P: `--failover-time`
@@ -64,11 +87,15 @@ pub enum TimingFault {
     },
     /// etcd counts leases in whole seconds.
     #[error(
-        "--lease-ttl: {0:?} is not a whole number of seconds, and etcd counts leases in seconds; choose {1}s or {2}s"
+        "--lease-ttl: {given} is not a whole number of seconds, and etcd counts leases in seconds; choose {1}s or {2}s",
+        given = HumanDuration(*.0)
     )]
     LeaseTtlFraction(Duration, u64, u64),
     /// An interval that is too short.
-    #[error("{flag}: {value:?} is too short; choose at least {TIMING_MIN:?}")]
+    #[error(
+        "{flag}: {value} is too short; choose at least {TIMING_MIN:?}",
+        value = HumanDuration(*.value)
+    )]
     TooShort {
         /// The flag that set it.
         flag: &'static str,
@@ -77,9 +104,14 @@ pub enum TimingFault {
     },
     /// K + 2R + M ≤ T fails: two attempts must fit between a renewal and `until`.
     #[error(
-        "--lease-ttl: {lease_ttl:?} is too short for two renewal attempts: --keepalive-interval {keepalive_interval:?} + \
-         2 × --attempt-timeout {attempt_timeout:?} + --safety-margin {safety_margin:?} = {sum:?} > {lease_ttl:?}; \
-         raise --lease-ttl or lower one of the others"
+        "--lease-ttl: {lease_ttl} is too short for two renewal attempts: --keepalive-interval {keepalive_interval} + \
+         2 × --attempt-timeout {attempt_timeout} + --safety-margin {safety_margin} = {sum} > {lease_ttl}; \
+         raise --lease-ttl or lower one of the others",
+        lease_ttl = HumanDuration(*.lease_ttl),
+        keepalive_interval = HumanDuration(*.keepalive_interval),
+        attempt_timeout = HumanDuration(*.attempt_timeout),
+        safety_margin = HumanDuration(*.safety_margin),
+        sum = HumanDuration(*.sum)
     )]
     RenewalDoesNotFit {
         /// T: `--lease-ttl`
@@ -95,9 +127,15 @@ pub enum TimingFault {
     },
     /// K + 2R + G + M ≤ T fails: the work must be able to end before another candidate may lead.
     #[error(
-        "--stop-timeout: {stop_time:?} does not fit into the lease: --keepalive-interval {keepalive_interval:?} + 2 × \
-         --attempt-timeout {attempt_timeout:?} + --stop-timeout {stop_time:?} + --safety-margin {safety_margin:?} = {sum:?} > \
-         --lease-ttl {lease_ttl:?}; raise --lease-ttl or lower one of the others"
+        "--stop-timeout: {stop_time} does not fit into the lease: --keepalive-interval {keepalive_interval} + 2 × \
+         --attempt-timeout {attempt_timeout} + --stop-timeout {stop_time} + --safety-margin {safety_margin} = {sum} > \
+         --lease-ttl {lease_ttl}; raise --lease-ttl or lower one of the others",
+        stop_time = HumanDuration(*.stop_time),
+        keepalive_interval = HumanDuration(*.keepalive_interval),
+        attempt_timeout = HumanDuration(*.attempt_timeout),
+        safety_margin = HumanDuration(*.safety_margin),
+        sum = HumanDuration(*.sum),
+        lease_ttl = HumanDuration(*.lease_ttl)
     )]
     StopDoesNotFit {
         /// T: `--lease-ttl`
@@ -115,9 +153,11 @@ pub enum TimingFault {
     },
     /// The last answer must be able to expire before a voluntary release.
     #[error(
-        "--answer-validity: {answer_validity:?} > --drain-timeout {drain_timeout:?}: a release waits until the last \
+        "--answer-validity: {answer_validity} > --drain-timeout {drain_timeout}: a release waits until the last \
          answer has expired, so --drain-timeout must be at least as long; lower --answer-validity or raise \
-         --drain-timeout"
+         --drain-timeout",
+        answer_validity = HumanDuration(*.answer_validity),
+        drain_timeout = HumanDuration(*.drain_timeout)
     )]
     ValidityOutlastsDrain {
         /// V: `--answer-validity`

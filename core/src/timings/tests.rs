@@ -42,11 +42,11 @@ fn two_renewal_attempts_must_fit_into_the_lease_ttl() {
         ..TimingsRequest::default()
     };
     assert_eq!(faults(fits), []);
-    let over = Duration::from_secs(3) + Duration::from_nanos(1);
+    let over = Duration::from_secs(3) + Duration::from_millis(1);
     let found = faults(TimingsRequest { safety_margin: Some(over), ..fits });
     assert!(matches!(found.as_slice(), [TimingFault::RenewalDoesNotFit { .. }]), "{found:?}");
     let text = found[0].to_string();
-    assert!(text.contains("10.000000001s > 10s") && text.contains("--attempt-timeout 2s"), "{text}");
+    assert!(text.contains("10s1ms > 10s") && text.contains("--attempt-timeout 2s"), "{text}");
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn a_failover_time_must_hold_the_stop_and_be_shorter_than_the_lease() {
     let stopping =
         |millis| TimingsRequest { stop_time: StopTime::Given(Duration::from_millis(millis)), ..with_deputy(3, 300) };
     assert_eq!(faults(stopping(1400)), []);
-    assert!(faults(stopping(1401))[0].to_string().ends_with("choose at most 1.4s, or raise --failover-time"));
+    assert!(faults(stopping(1401))[0].to_string().ends_with("choose at most 1s400ms, or raise --failover-time"));
 }
 
 #[test]

@@ -19,8 +19,8 @@ pub(super) fn parse_tls(flags: &EtcdFlags, tls: Option<bool>, faults: &mut Fault
         }
     }
     if tls == Some(true) && ca_file.is_none() {
-        let hint = "https endpoints need the PEM file of the authority that signed etcd's certificates (kubeadm keeps it in \
-                    /etc/kubernetes/pki/etcd/ca.crt)";
+        let hint = "https endpoints need the PEM file of the authority that signed etcd's certificates, which etcdctl \
+                    takes as --cacert";
         faults.missing(&flags.etcd_ca_file, hint);
     }
     if let Some(path) = &ca_file {
