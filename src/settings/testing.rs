@@ -16,6 +16,7 @@ pub(crate) fn outside_a_cluster() -> ProcessEnvironment {
             token_file: "/nonexistent/token".into(),
             in_cluster: false,
             election: ElectionVariables::default(),
+            runs_credential_plugin: false,
         },
         host_name: "web-0".into(),
         pod_lacks_election_label: false,

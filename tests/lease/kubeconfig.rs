@@ -168,3 +168,38 @@ fn a_machine_outside_the_cluster_looks_for_no_pod() -> Result<()> {
         Ok(log.contains("no pod is labelled"))
     })
 }
+
+#[test]
+fn an_operators_commands_run_the_credential_plugin_and_never_show_its_token() -> Result<()> {
+    let mut machine = Machine::new()?;
+    let plugin = json!({"command": "./plugin", "installHint": "See the wiki.", "args": [machine.token]});
+    machine.kubeconfig["users"][0]["user"] = json!({"exec": plugin});
+    let (kubeconfig, folder) = (machine.save()?, machine.folder.path());
+    let expect = |subcommand: &str, code: i32, words: &str| {
+        let mut command = std::process::Command::new(BINARY);
+        command.env_clear().env("BELLWETHER_TIMEOUT", "1m").args([subcommand, "--lock=lease", "--election=test"]);
+        let output = command.args(["--kubeconfig", &kubeconfig, "--namespace", &machine.namespace]).output()?;
+        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(output.status.code() == Some(code) && said.contains(words), "{}: {said}", output.status);
+        ensure!(!said.contains(&machine.token), "{subcommand} shows the token");
+        Ok(())
+    };
+    let install = |script: &str| write_program(&folder.join("plugin"), &format!("#!/bin/sh\n{script}\n"));
+    expect("status", 64, "install it, or correct its command. See the wiki.")?;
+
+    install(r#"echo >> "$0.runs"; echo "{\"status\": {\"token\": \"$1\"}}""#)?;
+    expect("run", 64, "runs a program to get a token")?;
+    expect("status", 0, "/test")?;
+    assert_eq!(fs::read_to_string(folder.join("plugin.runs"))?, "\n", "one login serves all requests");
+    expect("check", 1, "which bellwether run, exec, once and lock refuse")?;
+    expect("check", 1, "may update the Lease")?;
+
+    let fails = "echo $1; echo the session has expired >&2; exit 3";
+    install(fails)?;
+    expect("status", 64, "has failed (exit status: 3): the session has expired")?;
+    install(r#"echo "{\"status\": \"$1""#)?;
+    expect("status", 64, "no valid ExecCredential")?;
+    let expired = r#"echo "{\"status\": {\"token\": \"$1\", \"expirationTimestamp\": \"2020-01-01T00:00:00Z\"}}""#;
+    install(&format!("if [ -e \"$0.ran\" ]; then {fails}; fi; : > \"$0.ran\"; {expired}"))?;
+    expect("status", 2, "the credential plugin of --kubeconfig has failed")
+}

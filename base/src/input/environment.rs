@@ -35,6 +35,8 @@ pub struct StoreEnvironment {
     pub in_cluster: bool,
     /// The election that the variables name, even if flags name another.
     pub election: ElectionVariables,
+    /// Whether a kubeconfig's credential plugin is run. It can hang, so a process that must renew a lock refuses it.
+    pub runs_credential_plugin: bool,
 }
 
 impl StoreEnvironment {
@@ -47,6 +49,7 @@ impl StoreEnvironment {
             token_file: Path::new(TOKEN_FILE).to_owned(),
             in_cluster: std::env::var_os(API_SERVER_VARIABLE).is_some_and(|host| !host.is_empty()),
             election: ElectionVariables::read(text_of),
+            runs_credential_plugin: false,
         }
     }
 }

@@ -11,6 +11,7 @@ use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::{self, connect::HttpConnector};
 use hyper_util::rt::TokioExecutor;
 use kube::client::ConfigExt as _;
+use kube::client::middleware::AuthLayer;
 use kube::config::InClusterError;
 use kube::{Client, Config};
 use serde_json::json;
@@ -18,6 +19,7 @@ use tokio::sync::watch;
 use tower::{BoxError, ServiceBuilder};
 
 use super::kubeconfig::KubeconfigFile;
+use super::plugin;
 use super::server_clock::ServerClock;
 use super::token::Token;
 use crate::files::FileFault;
@@ -60,8 +62,9 @@ pub fn make_clients(api_server: &ApiServerAccess) -> Result<(Clients, Token), Fi
         ApiServerAccess::Kubeconfig(file) => file.read()?,
     };
     let token = Token::take_from(&mut config.auth_info)?;
+    let of_plugin = plugin::take_from(&mut config.auth_info);
     config.headers.push((HeaderName::from_static("user-agent"), HeaderValue::from_static(USER_AGENT)));
-    let make = |clock| make_client(&config, token.header(), clock).map_err(|error| of_client(&error));
+    let make = |clock| make_client(&config, token.header(), of_plugin, clock).map_err(|error| of_client(&error));
     let clock = ServerClock::default();
     let (calls, watches) = (make(clock.clone())?, make(ServerClock::default())?);
     Ok((Clients { calls, watches, namespace: config.default_namespace, clock }, token))
@@ -72,6 +75,7 @@ pub fn make_clients(api_server: &ApiServerAccess) -> Result<(Clients, Token), Fi
 fn make_client(
     config: &Config,
     token: watch::Receiver<Option<HeaderValue>>,
+    of_plugin: Option<&AuthLayer>,
     clock: ServerClock,
 ) -> kube::Result<Client> {
     let mut tcp = HttpConnector::new();
@@ -86,12 +90,13 @@ fn make_client(
         request.headers_mut().extend(token.borrow().clone().map(|value| (AUTHORIZATION, value)));
         request
     };
+    let of_config = config.auth_layer()?;
     let service = ServiceBuilder::new()
         .map_response(delay_in_body)
         .map_response(move |response| clock.note(response))
         .map_request(authorize)
         .layer(config.base_uri_layer())
-        .option_layer(config.auth_layer()?)
+        .option_layer(of_plugin.or(of_config.as_ref()))
         .layer(config.extra_headers_layer()?)
         .map_err(BoxError::from)
         .service(legacy::Client::builder(TokioExecutor::new()).build(connector));
@@ -142,6 +147,7 @@ fn of_client(error: &kube::Error) -> FileFault {
             "has settings for TLS that cannot be used; check the certificate authority, tls-server-name, and that a \
              client certificate is the first of its chain"
         }
+        kube::Error::Auth(_) => "has a credential plugin that has failed; kubectl --kubeconfig <this file> get pods says why",
         _ => "has settings with which no client for the API server can be created",
     })
 }

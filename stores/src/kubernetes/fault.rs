@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantArray};
 
+use super::plugin;
 use crate::named::Named as _;
 
 /// The kinds of call to the API server, for logs and metrics.
@@ -166,6 +167,9 @@ impl ApiFault {
 
     /// Classifies an error of the client library.
     pub fn of(operation: ApiOperation, error: &kube::Error) -> Self {
+        if let Some(why) = plugin::failure_in(error) {
+            return Self::unusable(operation, why, true);
+        }
         let kube::Error::Api(status) = error else {
             return Self::new(operation, ApiCode::Unavailable, innermost(error));
         };

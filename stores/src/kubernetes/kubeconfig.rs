@@ -10,6 +10,7 @@ use kube::config::{AuthInfo, Context, Kubeconfig, KubeconfigError};
 use rustls::crypto::ring;
 use secrecy::ExposeSecret;
 
+use super::plugin;
 use super::proxy::is_behind_proxy;
 use super::token::inline_token;
 use crate::files::{self, FileFault, FilePosition};
@@ -29,6 +30,7 @@ pub struct KubeconfigFile {
     namespace: Option<String>,
     server: Box<Server>,
     clusters: usize,
+    has_plugin: bool,
 }
 
 /// What tells two clusters apart. The certificate authority does not, because a cluster can replace it.
@@ -50,7 +52,7 @@ impl KubeconfigFile {
     ///
     /// # Errors
     /// When the file cannot be used. A message has the file's name first, then this error.
-    pub fn open(path: &Path) -> Result<Self, FileFault> {
+    pub fn open(path: &Path, allows_plugin: bool) -> Result<Self, FileFault> {
         if is_list(path) {
             return Err(FileFault::whole(
                 "is a list of files, but only one file is read; merge them: KUBECONFIG=<this list> kubectl config view \
@@ -61,7 +63,7 @@ impl KubeconfigFile {
         let context = parsed.current_context.clone().unwrap_or_default();
         let namespace = find_context(&parsed, &context).and_then(|context| context.namespace.clone());
         let clusters = parsed.clusters.len();
-        let mut config = current_config(parsed)?;
+        let mut config = current_config(parsed, allows_plugin)?;
         inline_token(&config.auth_info)?;
         // The files of the user may arrive while the sidecar runs. Until then it logs which one is missing.
         if let Err(fault) = load_client_certificate(&mut config.auth_info)
@@ -70,7 +72,18 @@ impl KubeconfigFile {
             return Err(fault);
         }
         let namespace = namespace.filter(|namespace| !namespace.is_empty());
-        Ok(Self { path: path.to_owned(), context, namespace, server: Box::new(Server::of(&config)), clusters })
+        let (server, has_plugin) = (Box::new(Server::of(&config)), config.auth_info.exec.is_some());
+        Ok(Self { path: path.to_owned(), context, namespace, server, clusters, has_plugin })
+    }
+
+    /// Why a sidecar would refuse this file, which an operator's command has accepted.
+    pub fn refusal_of_sidecar(&self) -> Option<FileFault> {
+        self.has_plugin.then_some(HAS_PLUGIN)
+    }
+
+    /// Waits for the credential plugin, if there is one. A login can take far longer than a request may.
+    pub(crate) fn run_plugin(&self) -> Result<(), String> {
+        if self.has_plugin { plugin::log_in(self.read().map_err(|fault| fault.to_string())?) } else { Ok(()) }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -98,7 +111,7 @@ impl KubeconfigFile {
         if find_context(&parsed, &self.context).is_some() {
             parsed.current_context = Some(self.context.clone());
         }
-        let mut config = current_config(parsed)?;
+        let mut config = current_config(parsed, self.has_plugin)?;
         if Server::of(&config) != *self.server {
             return Err(FileFault::whole(
                 "names another API server than at the start, and a sidecar that followed could become a second leader; \
@@ -131,7 +144,7 @@ fn find_context<'a>(parsed: &'a Kubeconfig, name: &str) -> Option<&'a Context> {
 }
 
 /// The settings of the current context.
-fn current_config(mut parsed: Kubeconfig) -> Result<Config, FileFault> {
+fn current_config(mut parsed: Kubeconfig, allows_plugin: bool) -> Result<Config, FileFault> {
     let context = parsed.current_context.as_ref().and_then(|name| find_context(&parsed, name));
     let name = context.map(|context| context.cluster.clone());
     let entry = parsed.clusters.iter_mut().find(|cluster| Some(&cluster.name) == name.as_ref());
@@ -146,11 +159,16 @@ fn current_config(mut parsed: Kubeconfig) -> Result<Config, FileFault> {
         cluster.certificate_authority_data = authority.map(|text| BASE64_STANDARD.encode(text));
     }
     let mut config = Config::try_from(parsed).map_err(|error| of_kubeconfig(&error))?;
-    if config.auth_info.exec.is_some() || config.auth_info.auth_provider.is_some() {
+    let user = &mut config.auth_info;
+    if user.auth_provider.is_some() {
         return Err(FileFault::whole(
-            "runs a program to get a token, which is not supported because it could block this sidecar; use a token, a \
-             tokenFile or a client certificate",
+            "has an auth-provider, which is not supported; use a token, a tokenFile or a client certificate",
         ));
+    }
+    // The library would prefer the token too.
+    user.exec.take_if(|_| user.token.is_some() || user.token_file.is_some());
+    if user.exec.is_some() && !allows_plugin {
+        return Err(HAS_PLUGIN);
     }
     let scheme = config.cluster_url.scheme_str();
     if !matches!(scheme, Some("http" | "https")) || config.cluster_url.authority().is_none() {
@@ -205,6 +223,11 @@ fn load_pem(data: Option<&str>, file: Option<String>) -> Result<Option<Vec<u8>>,
     };
     Ok(content.as_deref().map(pem::normalised))
 }
+
+const HAS_PLUGIN: FileFault = FileFault::whole(
+    "runs a program to get a token, which bellwether run, exec, once and lock refuse, because the program could block a \
+     renewal; use a token, a tokenFile or a client certificate",
+);
 
 const NO_SERVER: FileFault =
     FileFault::whole("has a cluster whose server is no URL; write for example https://10.0.0.1:6443");

@@ -4,6 +4,7 @@ mod access;
 mod client;
 mod fault;
 mod kubeconfig;
+mod plugin;
 mod proxy;
 mod server_clock;
 mod token;

@@ -117,7 +117,9 @@ impl StoreFlags {
     }
 
     /// The same for a command that only reads. A wrong store does no harm then, so the variables of others are ignored.
+    /// It waits for a kubeconfig's credential plugin.
     pub fn parse_to_read(&self, environment: &StoreEnvironment, faults: &mut Faults) -> Option<Arc<dyn Store>> {
+        let environment = &StoreEnvironment { runs_credential_plugin: true, ..environment.clone() };
         self.lock.parse_refusing(Setting::is_typed, &self.cluster.kubeconfig, environment, faults)
     }
 

@@ -115,7 +115,7 @@ fn change(store: &mut impl TestedLeaseStore, memory: &mut StoreHistory, steps: &
 
 /// Watches with the product's own adapter.
 fn watch(server: &ApiServer, real: &RealLeaseStore, from: Revision) -> Box<dyn LockAdapter> {
-    let file = bellwether::stores::kubernetes::KubeconfigFile::open(&server.admin_kubeconfig());
+    let file = bellwether::stores::kubernetes::KubeconfigFile::open(&server.admin_kubeconfig(), false);
     let api_server = ApiServerAccess::Kubeconfig(file.expect("the server's own kubeconfig is valid"));
     let store = ConfiguredLeases::new(
         ElectionName { namespace: real.namespace.clone(), name: LEASE.into() },

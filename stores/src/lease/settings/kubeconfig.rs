@@ -14,9 +14,9 @@ use crate::store_settings::StoreRequest;
 flags! {
     /// How to reach the API server.
     pub struct KubeconfigFlags {
-        /// The kubeconfig file for the Kubernetes API server. It must use a token, a tokenFile or a client certificate.
-        /// Credential plugins (exec and auth-provider), which are usual on EKS, GKE and AKS, are not supported
-        /// [default: the pod's service account]
+        /// The kubeconfig file for the Kubernetes API server. For run, exec, once and lock, it must use a token, a
+        /// tokenFile or a client certificate. The other commands also run its credential plugin, as is usual on EKS, GKE
+        /// and AKS [default: the pod's service account]
         kubeconfig: Flag<PathBuf> = Takes::path("FILE"),
     }
 }
@@ -87,9 +87,9 @@ pub fn find_api_server(
     faults: &mut Faults,
 ) -> Option<Result<ApiServerAccess, NoApiServer>> {
     if let Some(path) = kubeconfig.path() {
-        return faults
-            .file(kubeconfig, &path, KubeconfigFile::open(&path))
-            .map(|file| Ok(ApiServerAccess::Kubeconfig(file)));
+        let file = faults.file(kubeconfig, &path, KubeconfigFile::open(&path, environment.runs_credential_plugin))?;
+        file.run_plugin().map_err(|why| faults.refuse_value(kubeconfig, &path.to_string_lossy(), &why)).ok()?;
+        return Some(Ok(ApiServerAccess::Kubeconfig(file)));
     }
     Some(match (environment.in_cluster, environment.token_file.exists()) {
         (true, true) => Ok(ApiServerAccess::InCluster),
