@@ -16,6 +16,7 @@ elect a leader. Commands are used unchanged, and a password loses only one trail
 
 mod advice;
 mod ask;
+mod check;
 mod exec;
 mod exit;
 mod guard;
@@ -40,7 +41,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use exit::Exit;
 
 use crate::input::{ConfigFault, printable, variable};
-use crate::settings::{NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
+use crate::settings::{CheckFlags, NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
 use crate::signals::block_sigcont;
 use crate::telemetry::outlet::wait_for_readers;
 use exec::ExecFlags;
@@ -79,6 +80,12 @@ enum Command {
     /// Run a command while holding a named lock (a distributed lock)
     #[command(after_help = lock::AFTER_HELP, override_usage = lock::USAGE)]
     Lock(Box<NamedLockFlags>),
+    /// Test a sidecar's set-up: its settings, the store, its permissions and the health check
+    ///
+    /// The command takes the flags and variables of bellwether run, and prints one line for each thing that it has tried.
+    /// It changes no election, leaves nothing in the store, and can run beside the sidecar.
+    #[command(after_help = check::AFTER_HELP)]
+    Check(Box<CheckFlags>),
     /// Show the leader, how long it has led, and the standbys
     ///
     /// The status comes from a running sidecar, or directly from the store, where nothing is changed. If you pass
@@ -121,9 +128,9 @@ fn run_subcommand(arguments: &[OsString]) -> Exit {
         Ok(cli) => cli,
         Err(error) => return usage(&error, arguments),
     };
-    // A sidecar that starts has these warnings in its log.
+    // A sidecar that starts has these warnings in its log, and `check` among its results.
     let has_log = matches!(cli.command, Command::Run(_) | Command::Exec(_) | Command::Guard(_));
-    if !has_log {
+    if !has_log && !matches!(cli.command, Command::Check(_)) {
         warn_of_misspelt_variables();
     }
     let (name, outcome) = match cli.command {
@@ -132,6 +139,7 @@ fn run_subcommand(arguments: &[OsString]) -> Exit {
         Command::Guard(flags) => return guard::guard(&flags),
         Command::Once(flags) => ("once", in_runtime(once::run(&flags))),
         Command::Lock(flags) => ("lock", in_runtime(lock::run(&flags))),
+        Command::Check(flags) => ("check", in_runtime(check::run(&flags, &matches))),
         Command::Status(flags) => ("status", in_runtime(status::run(&flags))),
         Command::Resign(flags) => ("resign", in_runtime(resign::run(&flags))),
         Command::Probe(flags) => ("probe", in_runtime(probe::run(&flags))),

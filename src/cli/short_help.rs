@@ -56,6 +56,8 @@ const LOCK: &[Line] = &[
     ("conflict_exit_code", "The exit code if the lock is held after --wait [default: 75]"),
 ];
 
+const CHECK: &[Line] = &[("output", "The output format: table or json [default: table]")];
+
 const STATUS: &[Line] = &[
     ("all", "List all elections in the store, with their leaders and jobs"),
     ("watch", "Refresh the status every 2s"),
@@ -75,6 +77,7 @@ pub(super) fn if_asked(arguments: &[OsString]) -> Option<String> {
         "exec" => [ELECTION, CANDIDATE, EXEC],
         "once" => [ONCE, SIDECAR, ELECTION],
         "lock" => [LOCK, SIDECAR, ELECTION],
+        "check" => [CHECK, ELECTION, CANDIDATE],
         "status" => [STATUS, SIDECAR, ELECTION],
         _ => return None,
     };

@@ -3,6 +3,7 @@
 //! One task probes the application at an interval, or follows the state of its pod. The driver gets only changes: a new
 //! judgement and, after this process was told to stop, the end of the application.
 
+mod check;
 mod clients;
 mod condition;
 mod config;
@@ -26,6 +27,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
 use tracing::{debug, info, warn};
 
+pub use self::check::check_application;
 pub use self::config::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, ProbeTarget, Thresholds};
 use crate::clock;
 use crate::election::{AppHealth, PodCondition};

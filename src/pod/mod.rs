@@ -10,6 +10,7 @@
 mod access;
 mod backoff;
 mod changes;
+mod check;
 mod config;
 mod conflict_backoff;
 mod cost_keeper;
@@ -30,6 +31,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 
+pub use self::check::check_label;
 pub use self::config::{LabelConfig, LabelOffReason, Labels, OwnPod, PodLabelConfig};
 use crate::election::{LockCheck, Participation, Publication};
 use crate::ids::Identity;

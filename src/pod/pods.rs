@@ -34,6 +34,7 @@ pub(super) struct Pods {
     backoff: ApiBackoff,
     /// The calls that failed last, to report when they work again.
     failing: BTreeSet<(ApiOperation, Selection)>,
+    is_dry_run: bool,
 }
 
 /// The pods of a list, and the version of the list.
@@ -68,7 +69,12 @@ pub(super) type PatchFuture = BoxFuture<'static, Result<PartialObjectMeta<ApiPod
 impl Pods {
     pub(super) fn new(config: LabelConfig, reports: ReportSender) -> Self {
         let (access, backoff) = (Access::new(config.pod.clone()), ApiBackoff::of(&config.pod, config.asked));
-        Self { config, access, reports, backoff, failing: BTreeSet::new() }
+        Self { config, access, reports, backoff, failing: BTreeSet::new(), is_dry_run: false }
+    }
+
+    /// The API server checks each patch and event, but stores none. Nothing is reported.
+    pub(super) fn for_dry_runs(config: LabelConfig) -> Self {
+        Self { is_dry_run: true, ..Self::new(config, ReportSender::new().0) }
     }
 
     pub(super) const fn labels(&self) -> &Labels {
@@ -180,7 +186,11 @@ impl Pods {
     ) -> Result<PatchFuture, ApiFault> {
         let api = self.api(operation).await?;
         let name = name.to_owned();
-        let params = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..PatchParams::default() };
+        let params = PatchParams {
+            field_manager: Some(FIELD_MANAGER.into()),
+            dry_run: self.is_dry_run,
+            ..PatchParams::default()
+        };
         let patching = async move {
             let patch = Patch::Merge(patch);
             with_timeout(operation, api.patch_metadata(&name, &params, &patch)).await
@@ -204,7 +214,7 @@ impl Pods {
         let operation = ApiOperation::Event;
         let clients = self.clients(operation).await?;
         let api: Api<Event> = Api::namespaced(clients.calls, self.access.namespace());
-        let params = PostParams { field_manager: Some(FIELD_MANAGER.into()), ..PostParams::default() };
+        let params = PostParams { field_manager: Some(FIELD_MANAGER.into()), dry_run: self.is_dry_run };
         let created = with_timeout(operation, api.create(&params, event)).await;
         self.report_result(operation, Selection::Own, created).await.map(drop)
     }

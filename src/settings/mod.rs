@@ -5,6 +5,7 @@
 mod api;
 mod app_health;
 mod candidate;
+mod check;
 pub mod client;
 mod compat;
 pub mod environment;
@@ -33,6 +34,7 @@ pub mod wanted;
 mod work;
 
 pub use self::api::ApiAddress;
+pub use self::check::CheckFlags;
 pub(crate) use self::listen::parse_http_item;
 pub use self::listen::{HTTP_PORT, TELEMETRY_PORT, default_http, default_telemetry};
 pub use self::lock::{LockConfig, NamedLockFlags};

@@ -12,9 +12,9 @@ use crate::stores::contract::{Store, SurveyScope};
 use crate::stores::settings::StoreFlags;
 
 /// For each server. It includes the connection, TLS and the slow hash of a password, across a network.
-const STORE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(3);
 
-const FORMATS: [(&str, StatusFormat); 2] = [("table", StatusFormat::Table), ("json", StatusFormat::Json)];
+pub(super) const FORMATS: [(&str, StatusFormat); 2] = [("table", StatusFormat::Table), ("json", StatusFormat::Json)];
 
 flags! {
     /// The command line of `bellwether status`.

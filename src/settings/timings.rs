@@ -112,7 +112,10 @@ fn check_validity_with_deputy(flags: &TimingFlags, timings: &Timings, faults: &m
         // The margin would grow to the validity, and the failover time must hold both.
         let validity = timings.answer_validity();
         let fix = if validity * 2 <= most + promise.margin {
-            format!("add --safety-margin {}, or a shorter one if all clients read valid_for_ms", HumanDuration(validity))
+            format!(
+                "add --safety-margin {}, or a shorter one if all clients read valid_for_ms",
+                HumanDuration(validity)
+            )
         } else {
             format!("choose at most {}, or raise --failover-time", HumanDuration(within_margin))
         };

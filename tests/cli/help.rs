@@ -76,7 +76,7 @@ fn a_wrong_word_gets_advice_that_works() {
         ("lock name --ttl 5s -- true", "use --lease-ttl\n"),
         ("lock -n name -- true", "use --wait 0s\n"),
         ("once job --conflict-exit-code 0 -- true", "use --skipped-exit-code\n"),
-        ("lock name --keepalive-interval 1s -- true", "only of: run, exec\n"),
+        ("lock name --keepalive-interval 1s -- true", "only of: run, exec, check\n"),
         ("run --restart always", "only of: exec\n"),
         ("lock name --wiat 1s -- true", "did you mean --wait?\n"),
         ("lock name --standalone 1 -- true", "is not a flag of bellwether lock\n"),
@@ -88,7 +88,7 @@ fn a_wrong_word_gets_advice_that_works() {
         ("leader", "bellwether status shows the leader\n"),
         ("cron", "bellwether once runs"),
         ("stauts", "did you mean status?\n"),
-        ("gaurd", "choose one of run, exec, once, lock, status, resign, probe\n"),
+        ("gaurd", "choose one of run, exec, once, lock, check, status, resign, probe\n"),
         ("postgres://app:secret@db", "is not shown"),
     ] {
         let said = say(&line.split(' ').collect::<Vec<_>>());

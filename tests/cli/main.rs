@@ -2,6 +2,7 @@
 #![expect(clippy::panic_in_result_fn, reason = "a test may both assert and use `?`")]
 
 mod application;
+mod check;
 mod clients;
 mod election;
 mod faults;

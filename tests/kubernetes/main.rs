@@ -2,6 +2,7 @@
 
 mod admission;
 mod application;
+mod check;
 mod claims;
 mod conflicts;
 mod deletion_cost;

@@ -106,6 +106,9 @@ fn a_release_with_a_queue_hands_over_and_passes_its_own_test() -> Result<()> {
     watching.catch_up();
     scenario.helm_test()?;
     let name = leader["metadata"]["name"].as_str().context("a pod has a name")?;
+    // The chart chooses the store with an argument, which `kubectl exec` does not pass on.
+    let checked = scenario.kubectl(&["exec", name, "-c", "bellwether", "--", "/bellwether", "check"])?;
+    ensure!(checked.contains("with --lock queue") && checked.contains("may label the pod"), "{checked}");
     scenario.kubectl(&["delete", "pod", name, "--wait=false"])?;
     scenario.wait_for_leader(|next| next["metadata"]["name"] != leader["metadata"]["name"])?;
     ensure!(scenario.judge(watching)?.takeovers.len() == 1);

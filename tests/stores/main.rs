@@ -10,6 +10,7 @@ mod migration;
 mod model;
 mod old_etcd;
 mod records;
+mod set_up;
 mod status;
 mod strangers;
 mod term_ends;
@@ -27,6 +28,7 @@ use tokio::task::spawn_blocking;
 async fn keeps_the_contract(lock: Lock) -> Result<()> {
     let store = Arc::new(LockStore::start(lock, EtcdOptions::fast()).await?);
     model::check_capabilities(&store, lock)?;
+    set_up::check_empty_store(&store, lock).await?;
     status::check(&store, lock)?;
     if !matches!(lock, Lock::Etcd | Lock::Queue) {
         emptied_holder::check(&store)?;
@@ -49,7 +51,8 @@ async fn keeps_the_contract(lock: Lock) -> Result<()> {
         check.await??;
     }
     migration::check(&store)?;
-    strangers::check(&store, lock).await
+    strangers::check(&store, lock).await?;
+    set_up::check(&store, lock)
 }
 
 #[tokio::test]

@@ -10,7 +10,6 @@ mod text;
 
 pub use self::declaration::{Flags, Takes};
 pub use self::duration::parse_duration;
-pub use bellwether_core::time::HumanDuration;
 pub use self::environment::{
     ElectionVariables, LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, StoreEnvironment, VARIABLE_PREFIX, text_of, variable,
 };
@@ -21,3 +20,4 @@ pub use self::text::{
     FaultPhrase, clean, is_unprintable, password_of, printable, redacted, redacted_path, shell_word, whole_number,
 };
 pub use crate::flags;
+pub use bellwether_core::time::HumanDuration;

@@ -198,32 +198,7 @@ impl LabelReporter {
 
     /// Says how to grant the right that an operation needs.
     fn grant(&self, operation: ApiOperation) -> String {
-        let namespace = self.config.as_ref().and_then(|config| config.pod.namespace.as_deref());
-        let place = namespace.map_or_else(|| "the pod's namespace".to_owned(), |name| format!("namespace {name}"));
-        let label_off = "set --pod-label off";
-        let (rule, instead) = match operation {
-            ApiOperation::Event => {
-                (r#"{apiGroups: ["events.k8s.io"], resources: ["events"], verbs: ["create"]}"#, label_off)
-            }
-            ApiOperation::Get
-            | ApiOperation::List
-            | ApiOperation::Watch
-            | ApiOperation::Patch
-            | ApiOperation::LockLabel
-            | ApiOperation::LockCheck
-            | ApiOperation::DeletionCost => {
-                (r#"{apiGroups: [""], resources: ["pods"], verbs: ["get", "list", "watch", "patch"]}"#, label_off)
-            }
-            ApiOperation::Status => (
-                r#"{apiGroups: [""], resources: ["pods"], verbs: ["get", "list", "watch"]}"#,
-                "leave --app-health pod out",
-            ),
-            ApiOperation::Lease | ApiOperation::LeaseWatch => (
-                r#"{apiGroups: ["coordination.k8s.io"], resources: ["leases"], verbs: ["get", "list", "watch", "create", "update"]}"#,
-                "restore its RoleBinding",
-            ),
-        };
-        format!("give the pod's service account a Role in {place} with the rule {rule}, or {instead}")
+        operation.grant(self.config.as_ref().and_then(|config| config.pod.namespace.as_deref()))
     }
 
     fn recovered(&mut self, operation: ApiOperation) {

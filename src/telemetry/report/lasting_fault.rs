@@ -8,6 +8,7 @@ use super::{FAULT_LOG_INTERVAL, Reporter};
 use crate::election::etcd::{Alarms, WatchTarget};
 use crate::ids::{ClusterId, EndpointId, Epoch, Identity, LeaseId, Revision};
 use crate::input::{printable, shell_word};
+use crate::stores::etcd::advice;
 use crate::stores::lock_key::LockKeyName;
 use crate::time::Instant;
 
@@ -53,12 +54,7 @@ impl Reporter {
 
     pub(super) fn other_layout(&mut self, now: Instant) {
         if self.should_log_fault(LastingFault::OtherLayout, now) {
-            error!(
-                key = self.lock_key.as_ref().map(LockKeyName::as_str),
-                "the lock key is used with both --lock etcd and --lock queue; each would have its own leader, so this \
-                 sidecar does not lead while keys of the other kind exist; give all replicas the same --lock. Only \
-                 if these are two elections: stop all replicas of one, then give them their own --lock-key"
-            );
+            error!(key = self.lock_key.as_ref().map(LockKeyName::as_str), "{}", advice::OTHER_LAYOUT);
         }
     }
 
@@ -67,9 +63,8 @@ impl Reporter {
             error!(
                 key = self.lock_key.as_ref().map(LockKeyName::reset_mark),
                 epoch = self.epoch,
-                "a sidecar has marked the store as wiped or restored. New terms could repeat old ones, so this sidecar \
-                 does not lead: stop all sidecars of the election, then start them with --epoch {}",
-                marked.0.saturating_add(1)
+                "{}",
+                advice::reset_mark(marked)
             );
         }
     }
@@ -115,18 +110,10 @@ impl Reporter {
             info!(endpoint = self.url(endpoint), "etcd's alarms are disarmed");
         }
         if alarms.corrupt && self.should_log_fault(LastingFault::Corrupt(endpoint), now) {
-            error!(
-                endpoint = self.url(endpoint),
-                "etcd has raised its CORRUPT alarm: its members' data differ. Nobody can take over, and the leader stops \
-                 if etcd elects a new leader of its own; replace the member that differs, then etcdctl alarm disarm"
-            );
+            error!(endpoint = self.url(endpoint), "{}", advice::CORRUPT);
         }
         if alarms.no_space && self.should_log_fault(LastingFault::NoSpace(endpoint), now) {
-            error!(
-                endpoint = self.url(endpoint),
-                "etcd is out of space: nobody can claim, and the leader stops if etcd restarts or elects a new leader of \
-                 its own; compact, defragment, then etcdctl alarm disarm"
-            );
+            error!(endpoint = self.url(endpoint), "{}", advice::NO_SPACE);
         }
     }
 

@@ -1,5 +1,6 @@
 //! What every store offers: the lock of an election, records by name, named locks, and a view for people.
 
+mod check;
 mod claims;
 mod description;
 mod error;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
+pub use self::check::{CheckRequest, Finding, Findings, Topic, Verdict};
 pub use self::claims::{Answers, Claims, ClaimsUser, Releases, alone};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
 pub use self::error::StoreError;
@@ -44,6 +46,13 @@ pub trait Store: Debug + Send + Sync {
 
     /// The records of the election's named locks. It opens nothing before the first call.
     fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims>;
+
+    /// Tries each server: its name, TLS, the login, its version and its latency.
+    fn check_servers<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings>;
+
+    /// Tries the reads and writes of the election, with a connection of its own. No write takes effect, and no candidate
+    /// notices one. A failure means that this sidecar could not take its part.
+    fn check_access<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings>;
 
     /// Reads elections for people. It opens nothing before the first call. `timeout` is for each server.
     fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor>;

@@ -1,6 +1,8 @@
 //! `--lock etcd` and `--lock queue`: the lock and the records are keys in etcd.
 
+pub mod advice;
 mod calls;
+mod check;
 mod claims;
 mod coalescing_stream;
 mod config;
@@ -27,6 +29,8 @@ mod watch;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+
 use self::claims::EtcdClaims;
 pub use self::config::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig, read_password};
 pub use self::error::EtcdError;
@@ -35,7 +39,8 @@ use self::records::RecordKeys;
 pub use self::settings::EtcdFlags;
 pub use self::version::advise_on_version;
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreDescription, StoreError, Surveyor,
+    CheckRequest, Claims, ClaimsUser, ElectionName, Findings, LockAdapter, LockAddress, Records, Store,
+    StoreDescription, StoreError, Surveyor,
 };
 use crate::ids::{Identity, Nonce};
 use crate::lock_key::LockKeyName;
@@ -73,6 +78,14 @@ impl Store for ConfiguredEtcd {
 
     fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims> {
         Arc::new(EtcdClaims::new(&self.key, &self.config, user))
+    }
+
+    fn check_servers<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings> {
+        Box::pin(check::servers(&self.config, &self.key, request))
+    }
+
+    fn check_access<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings> {
+        Box::pin(check::access(&self.config, &self.key, request))
     }
 
     fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor> {

@@ -12,16 +12,21 @@ pub fn advise_on_version(endpoint: &str, version: &str) {
         Advice::StatusNeedsRoot => {
             info!(endpoint, version, "this etcd shows its status only to the root role; {RECOMMENDED} is recommended");
         }
-        Advice::EndOfLife => {
-            info!(endpoint, version, "etcd 3.4 has reached its end of life; {RECOMMENDED} is recommended");
-        }
-        Advice::StaleReads => warn!(
-            endpoint,
-            version,
+        Advice::EndOfLife => info!(endpoint, version, "{}", known_problem(version).unwrap_or_default()),
+        Advice::StaleReads => warn!(endpoint, version, "{}", known_problem(version).unwrap_or_default()),
+        Advice::Unknown => info!(endpoint, version, "etcd's version is not known to this program"),
+    }
+}
+
+/// Why an operator should upgrade from this version.
+pub(super) fn known_problem(version: &str) -> Option<String> {
+    match Advice::on(version) {
+        Advice::Fine | Advice::StatusNeedsRoot | Advice::Unknown => None,
+        Advice::EndOfLife => Some(format!("etcd 3.4 has reached its end of life; {RECOMMENDED} is recommended")),
+        Advice::StaleReads => Some(format!(
             "this etcd can answer a read with old data while its members elect a leader (etcd issue 20418), and a \
              process can then believe that it still holds a lock that it has lost; upgrade to {RECOMMENDED}"
-        ),
-        Advice::Unknown => info!(endpoint, version, "etcd's version is not known to this program"),
+        )),
     }
 }
 

@@ -1,6 +1,7 @@
 //! `--lock file`: the records of an election, of its jobs and of its locks are files in one folder of this machine.
 
 mod access;
+mod check;
 mod claims;
 mod fault;
 mod folder;
@@ -19,13 +20,16 @@ mod watch;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+
 use self::access::FileAccess;
 use self::claims::FileClaims;
 use self::location::Location;
 use self::records::RecordFiles;
 pub use self::settings::FileFlags;
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreDescription, StoreError, Surveyor,
+    CheckRequest, Claims, ClaimsUser, ElectionName, Findings, LockAdapter, LockAddress, Records, Store,
+    StoreDescription, StoreError, Surveyor,
 };
 use crate::election::{Holder, RecordKind};
 use crate::ids::{Identity, Nonce};
@@ -66,6 +70,14 @@ impl Store for ConfiguredFiles {
 
     fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims> {
         Arc::new(FileClaims::new(Arc::clone(&self.location), user))
+    }
+
+    fn check_servers<'a>(&'a self, _: &'a CheckRequest) -> BoxFuture<'a, Findings> {
+        Box::pin(std::future::ready(Findings::default()))
+    }
+
+    fn check_access<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings> {
+        Box::pin(check::access(&self.location, request))
     }
 
     fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor> {

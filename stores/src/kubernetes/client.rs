@@ -6,7 +6,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body, Bytes};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER};
-use hyper::{Request, Response, StatusCode};
+use hyper::{Request, Response, StatusCode, Uri};
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::{self, connect::HttpConnector};
 use hyper_util::rt::TokioExecutor;
@@ -48,6 +48,8 @@ pub struct Clients {
     pub calls: Client,
     /// For watches. With the client above, each watch would occupy the connection of the call before it.
     pub watches: Client,
+    /// The address of the API server.
+    pub url: Uri,
     /// The default namespace.
     pub namespace: String,
     /// The API server's clock, as the answers to `calls` show it.
@@ -67,7 +69,7 @@ pub fn make_clients(api_server: &ApiServerAccess) -> Result<(Clients, Token), Fi
     let make = |clock| make_client(&config, token.header(), of_plugin, clock).map_err(|error| of_client(&error));
     let clock = ServerClock::default();
     let (calls, watches) = (make(clock.clone())?, make(ServerClock::default())?);
-    Ok((Clients { calls, watches, namespace: config.default_namespace, clock }, token))
+    Ok((Clients { calls, watches, url: config.cluster_url, namespace: config.default_namespace, clock }, token))
 }
 
 /// The library's own client lacks `TCP_NODELAY`, so the first request of each connection would wait 40 ms for an
@@ -147,7 +149,9 @@ fn of_client(error: &kube::Error) -> FileFault {
             "has settings for TLS that cannot be used; check the certificate authority, tls-server-name, and that a \
              client certificate is the first of its chain"
         }
-        kube::Error::Auth(_) => "has a credential plugin that has failed; kubectl --kubeconfig <this file> get pods says why",
+        kube::Error::Auth(_) => {
+            "has a credential plugin that has failed; kubectl --kubeconfig <this file> get pods says why"
+        }
         _ => "has settings with which no client for the API server can be created",
     })
 }

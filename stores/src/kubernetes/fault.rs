@@ -38,6 +38,35 @@ pub enum ApiOperation {
     LeaseWatch,
 }
 
+impl ApiOperation {
+    /// Says how to grant the permission that this operation needs.
+    pub fn grant(self, namespace: Option<&str>) -> String {
+        let place = namespace.map_or_else(|| "the pod's namespace".to_owned(), |name| format!("namespace {name}"));
+        let label_off = "set --pod-label off";
+        let (rule, instead) = match self {
+            Self::Event => (r#"{apiGroups: ["events.k8s.io"], resources: ["events"], verbs: ["create"]}"#, label_off),
+            Self::Get
+            | Self::List
+            | Self::Watch
+            | Self::Patch
+            | Self::LockLabel
+            | Self::LockCheck
+            | Self::DeletionCost => {
+                (r#"{apiGroups: [""], resources: ["pods"], verbs: ["get", "list", "watch", "patch"]}"#, label_off)
+            }
+            Self::Status => (
+                r#"{apiGroups: [""], resources: ["pods"], verbs: ["get", "list", "watch"]}"#,
+                "leave --app-health pod out",
+            ),
+            Self::Lease | Self::LeaseWatch => (
+                r#"{apiGroups: ["coordination.k8s.io"], resources: ["leases"], verbs: ["get", "list", "watch", "create", "update"]}"#,
+                "restore its RoleBinding",
+            ),
+        };
+        format!("give the pod's service account a Role in {place} with the rule {rule}, or {instead}")
+    }
+}
+
 /// The kinds of failure. They differ in what an operator or this program does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
@@ -158,6 +187,28 @@ impl ApiFault {
     /// Whether a `ResourceQuota` has no room for the object. No right is missing then.
     pub fn is_over_quota(&self) -> bool {
         self.code == ApiCode::Forbidden && self.message.contains("exceeded quota")
+    }
+
+    /// The message with its fix, for `bellwether check`.
+    pub fn advice(&self, namespace: Option<&str>) -> String {
+        let fix = match self.code {
+            ApiCode::Forbidden if !self.is_over_quota() => &self.operation.grant(namespace),
+            ApiCode::Unauthorized => "the API server does not accept the token or client certificate; replace it",
+            ApiCode::NotFound => "check --pod-name and --pod-namespace",
+            ApiCode::Timeout | ApiCode::Unavailable => "check that the API server runs and can be reached",
+            ApiCode::Rejected if self.message.contains("denied") => {
+                "change that policy or webhook to allow this request"
+            }
+            ApiCode::Forbidden
+            | ApiCode::Conflict
+            | ApiCode::Throttled
+            | ApiCode::Rejected
+            | ApiCode::Unusable
+            | ApiCode::Other => {
+                return self.message.clone();
+            }
+        };
+        format!("{}; {fix}", self.message)
     }
 
     /// Whether there was no answer. Another call at once would probably wait in vain for the same time.

@@ -54,7 +54,8 @@ fn run(mut config: Config, has_terminal: bool, limit: Duration) -> Login {
     let Some(plugin) = &mut config.auth_info.exec else { return Ok(None) };
     let (command, hint) = (redacted(plugin.command.as_deref().unwrap_or_default()), plugin.install_hint.clone());
     let failed = |why: &str| format!("has the credential plugin {command}, which {why}");
-    if !has_terminal && plugin.interactive_mode.replace(ExecInteractiveMode::Never) == Some(ExecInteractiveMode::Always) {
+    if !has_terminal && plugin.interactive_mode.replace(ExecInteractiveMode::Never) == Some(ExecInteractiveMode::Always)
+    {
         return Err(failed("has interactiveMode: Always; run this command on a terminal"));
     }
     let ((started, thread_id), (ended, result)) = (mpsc::channel(), mpsc::channel());
@@ -69,7 +70,9 @@ fn run(mut config: Config, has_terminal: bool, limit: Duration) -> Login {
         return Err(failed(&format!("has returned no token within {limit}; log in with kubectl, then try again")));
     };
     result.map_err(|error| match (auth_error(&error), hint) {
-        (Some(error @ AuthError::AuthExecStart(_)), Some(hint)) => failed(&format!("{}. {}", explain(error), one_line(&hint))),
+        (Some(error @ AuthError::AuthExecStart(_)), Some(hint)) => {
+            failed(&format!("{}. {}", explain(error), one_line(&hint)))
+        }
         (error, _) => failed(&explain(error.unwrap_or(&AuthError::ExecPluginFailed))),
     })
 }

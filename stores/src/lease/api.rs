@@ -40,6 +40,7 @@ pub(super) struct Leases {
     pub(super) config: LeaseConfig,
     user: LeaseUser,
     spans_namespaces: bool,
+    is_dry_run: bool,
     clients: Arc<Mutex<ClientCache>>,
     server: Arc<ServerState>,
 }
@@ -98,7 +99,14 @@ impl fmt::Debug for Leases {
 impl Leases {
     pub(super) fn new(config: &LeaseConfig, user: LeaseUser) -> Self {
         let clients = Arc::new(Mutex::new(ClientCache::new(config.api_server.clone())));
-        Self { config: config.clone(), user, spans_namespaces: false, clients, server: Arc::default() }
+        Self {
+            config: config.clone(),
+            user,
+            spans_namespaces: false,
+            is_dry_run: false,
+            clients,
+            server: Arc::default(),
+        }
     }
 
     /// Other connections for the same user. Both learn from each other's failures.
@@ -114,6 +122,11 @@ impl Leases {
     /// The same connections, for lists of all namespaces.
     pub(super) fn of_all_namespaces(&self) -> Self {
         Self { spans_namespaces: true, ..self.clone() }
+    }
+
+    /// The same connections. The API server checks each creation and replacement, but stores none.
+    pub(super) fn for_dry_runs(&self) -> Self {
+        Self { is_dry_run: true, ..self.clone() }
     }
 
     /// Limits the time of some requests of this instance.
@@ -203,7 +216,7 @@ impl Leases {
 
     /// `None`: the name is taken.
     pub(super) async fn create(&self, object: &DynamicObject) -> Result<Option<DynamicObject>, LeaseError> {
-        match self.api().await?.create(&PostParams::default(), object).await {
+        match self.api().await?.create(&self.post_params(), object).await {
             // A ResourceQuota that many requests change at once also causes a 409, with another reason.
             Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => Ok(None),
             created => created.map(Some).map_err(|error| self.fail_with(&error)),
@@ -212,7 +225,7 @@ impl Leases {
 
     /// `None`: the object has changed or gone.
     pub(super) async fn replace(&self, object: &DynamicObject) -> Result<Option<DynamicObject>, LeaseError> {
-        self.unless_changed(self.api().await?.replace(&object.name_any(), &PostParams::default(), object).await)
+        self.unless_changed(self.api().await?.replace(&object.name_any(), &self.post_params(), object).await)
     }
 
     pub(super) async fn delete(
@@ -263,7 +276,7 @@ impl Leases {
         self.server.judge(now, fault, self.user, &self.config.election.namespace)
     }
 
-    fn fail_with(&self, error: &kube::Error) -> LeaseError {
+    pub(super) fn fail_with(&self, error: &kube::Error) -> LeaseError {
         self.fail(ApiFault::of(OPERATION, error))
     }
 
@@ -275,7 +288,11 @@ impl Leases {
         }
     }
 
-    async fn clients(&self) -> Result<Clients, LeaseError> {
+    fn post_params(&self) -> PostParams {
+        PostParams { dry_run: self.is_dry_run, ..PostParams::default() }
+    }
+
+    pub(super) async fn clients(&self) -> Result<Clients, LeaseError> {
         let clients = self.clients.lock().await.clients(OPERATION).await;
         clients.map_err(|fault| self.fail(fault))
     }

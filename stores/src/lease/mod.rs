@@ -1,6 +1,7 @@
 //! `--lock lease`: the lock and each record are Lease objects of Kubernetes.
 
 mod api;
+mod check;
 mod claims;
 mod error;
 mod items;
@@ -13,6 +14,7 @@ mod survey;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use k8s_openapi::api::coordination::v1::Lease as ApiLease;
 use kube::api::ApiResource;
 
@@ -21,7 +23,8 @@ use self::lock::ElectionLease;
 use self::records::RecordLeases;
 pub use self::settings::{KubeconfigFlags, LeaseByKubeconfig, LeaseFlags, NoApiServer, find_api_server};
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreDescription, StoreError, Surveyor,
+    CheckRequest, Claims, ClaimsUser, ElectionName, Findings, LockAdapter, LockAddress, Records, Store,
+    StoreDescription, StoreError, Surveyor,
 };
 use crate::ids::{Identity, Nonce};
 use crate::kubernetes::{ApiOperation, ApiServerAccess};
@@ -80,6 +83,14 @@ impl Store for ConfiguredLeases {
 
     fn claims(&self, _: ClaimsUser) -> Arc<dyn Claims> {
         Arc::new(ClaimLeases::new(&self.config))
+    }
+
+    fn check_servers<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings> {
+        Box::pin(check::servers(&self.config, request))
+    }
+
+    fn check_access<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings> {
+        Box::pin(check::access(&self.config, request))
     }
 
     fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor> {

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::failure::{TABLE, USER};
 use super::settings::Settings;
 use crate::contract::ElectionName;
 use crate::rotation::Rotation;
@@ -12,6 +13,8 @@ pub(super) struct Database {
     pub(super) election: ElectionName,
     /// Then no table is created, and the right to read one is enough.
     pub(super) is_only_read: bool,
+    /// Then each transaction is rolled back, also the one that creates the table.
+    pub(super) is_dry_run: bool,
     pub(super) rotation: Rotation,
     known: Mutex<Known>,
 }
@@ -40,6 +43,7 @@ impl Database {
             settings: Arc::new(settings),
             election,
             is_only_read: false,
+            is_dry_run: false,
             rotation: Rotation::new(),
             known: Mutex::default(),
         }
@@ -47,7 +51,31 @@ impl Database {
 
     pub(super) fn only_to_read(&self) -> Self {
         let (settings, election) = (Arc::clone(&self.settings), self.election.clone());
-        Self { settings, election, is_only_read: true, rotation: Rotation::new(), known: Mutex::default() }
+        Self {
+            settings,
+            election,
+            is_only_read: true,
+            is_dry_run: false,
+            rotation: Rotation::new(),
+            known: Mutex::default(),
+        }
+    }
+
+    pub(super) fn for_dry_runs(&self) -> Self {
+        Self { is_only_read: false, is_dry_run: true, ..self.only_to_read() }
+    }
+
+    /// Puts the names of the user and the table into the message of a failure.
+    pub(super) fn with_names(&self, message: &str) -> String {
+        let user = &self.settings.user;
+        let table = self.known().table.clone().unwrap_or_else(|| "bellwether".to_owned());
+        let quoted = format!("\"{}\"", user.replace('"', "\"\""));
+        let mut message = message.replace(USER, &quoted).replace(TABLE, &table);
+        // The server repeats the name, and a wrong separator may have put the password into it.
+        if user.contains([':', ';', '&', '#']) {
+            message = message.replace(user, "…");
+        }
+        message
     }
 
     pub(super) fn known(&self) -> MutexGuard<'_, Known> {

@@ -12,7 +12,7 @@ use tracing::{info, warn};
 
 use super::answer::Answer;
 use super::database::Database;
-use super::failure::{LOCK_TIMEOUT, NOT_PRIMARY, PostgresError, Remedy, TABLE, USER};
+use super::failure::{LOCK_TIMEOUT, NOT_PRIMARY, PostgresError, Remedy, TABLE};
 use super::search::{Primary, Search, connect};
 use super::session::{Session, Values};
 use crate::clock;
@@ -238,12 +238,8 @@ impl Link {
             return;
         }
         info!(host = %hosts[host], %table, purpose, "connected to PostgreSQL");
-        if let Some(rival) = primary.rival {
-            warn!(
-                "{} accepts writes too, so each of the two can have a leader and run jobs. This process uses {}, whose \
-                 timeline is not lower; stop the former primary",
-                hosts[rival], hosts[host]
-            );
+        if let Some(warning) = primary.rival_warning(&self.database) {
+            warn!("{warning}");
         }
         for warning in &primary.table.warnings {
             if primary.table.is_urgent {
@@ -262,15 +258,7 @@ impl Link {
             format!("{}: {}", self.database.settings.hosts[*host], failure.message)
         };
         let all: Vec<_> = with(false).chain(with(true)).map(named).collect();
-        let user = &self.database.settings.user;
-        let table = self.database.known().table.clone().unwrap_or_else(|| "bellwether".to_owned());
-        let quoted = format!("\"{}\"", user.replace('"', "\"\""));
-        let mut message = all.join("; ").replace(USER, &quoted).replace(TABLE, &table);
-        // The server repeats the name, and a wrong separator may have put the password into it.
-        if user.contains([':', ';', '&', '#']) {
-            message = message.replace(user, "…");
-        }
-        PostgresError::new(self.remedy(failures), message)
+        PostgresError::new(self.remedy(failures), self.database.with_names(&all.join("; ")))
     }
 
     /// The refusal of one host is not final while another one, which may be the primary, is away.

@@ -3,6 +3,7 @@
 mod answer;
 mod catalog;
 mod certificate;
+mod check;
 mod claim_rows;
 mod claim_statements;
 mod claims;
@@ -36,11 +37,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+
 use self::database::Database;
 pub use self::settings::PostgresFlags;
 use self::settings::Settings;
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreDescription, StoreError, Surveyor,
+    CheckRequest, Claims, ClaimsUser, ElectionName, Findings, LockAdapter, LockAddress, Records, Store,
+    StoreDescription, StoreError, Surveyor,
 };
 use crate::election::{Holder, RecordKind};
 use crate::ids::{Identity, Nonce};
@@ -86,6 +90,14 @@ impl Store for ConfiguredPostgres {
             ClaimsUser::Reader => Arc::new(self.database.only_to_read()),
         };
         Arc::new(claims::PostgresClaims::new(&database, user))
+    }
+
+    fn check_servers<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings> {
+        Box::pin(check::servers(&self.database, request))
+    }
+
+    fn check_access<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings> {
+        Box::pin(check::access(&self.database, request))
     }
 
     fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor> {

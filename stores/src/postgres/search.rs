@@ -33,6 +33,18 @@ pub(super) struct Primary {
     pub(super) rival: Option<usize>,
 }
 
+impl Primary {
+    /// What an operator must know if there is a [`rival`](Self::rival).
+    pub(super) fn rival_warning(&self, database: &Database) -> Option<String> {
+        let hosts = &database.settings.hosts;
+        Some(format!(
+            "{} accepts writes too, so each of the two can have a leader and run jobs. This process uses {}, whose \
+             timeline is not lower; stop the former primary",
+            hosts[self.rival?], hosts[self.host]
+        ))
+    }
+}
+
 /// It outlasts the call that began it, because connecting may take longer than one call may.
 #[derive(Default)]
 pub(super) struct Search {
@@ -102,22 +114,26 @@ impl Search {
     }
 }
 
+/// Reads the password and the certificates for a host.
+pub(super) async fn login(database: &Arc<Database>, host: usize) -> Result<Login<'_>, PostgresError> {
+    let (settings, of_thread) = (&database.settings, Arc::clone(database));
+    let read = move || {
+        let settings = &of_thread.settings;
+        let password = password::find(&settings.password, &settings.hosts[host], &settings.database, &settings.user);
+        (password, settings.tls.config())
+    };
+    let (password, tls) = tokio::task::spawn_blocking(read).await.map_err(std::io::Error::from)?;
+    Ok(Login { settings, host: &settings.hosts[host], password, tls: tls? })
+}
+
 /// Connects to a host, and checks that it is a primary with the table.
 pub(super) fn connect(database: Arc<Database>, host: usize) -> BoxFuture<'static, Result<Primary, PostgresError>> {
     let limit = database.settings.connect_timeout;
     let silent =
         move || PostgresError::passing(format!("no connection within connect_timeout, {}", HumanDuration(limit)));
     let attempt = async move {
-        let (settings, of_thread) = (&database.settings, Arc::clone(&database));
-        let read = move || {
-            let settings = &of_thread.settings;
-            let password =
-                password::find(&settings.password, &settings.hosts[host], &settings.database, &settings.user);
-            (password, settings.tls.config())
-        };
-        let (password, tls) = tokio::task::spawn_blocking(read).await.map_err(std::io::Error::from)?;
-        let (position, host) = (host, &settings.hosts[host]);
-        let login = Login { settings, host, password, tls: tls? };
+        let login = login(&database, host).await?;
+        let (position, host) = (host, login.host);
         let addresses: Vec<_> = if host.socket().is_some() {
             vec![None]
         } else {

@@ -58,6 +58,9 @@ pub(super) struct Session {
     set_commit: &'static str,
     /// The access mode of transactions, as SQL.
     access: &'static str,
+    /// The statement that ends a transaction.
+    ending: &'static str,
+    pub(super) has_tls: bool,
     /// The local port, if it is TCP.
     port: Option<u16>,
     /// `None`: a pooler may give each transaction to another process of the server.
@@ -151,6 +154,8 @@ impl Login<'_> {
             encoding,
             set_commit: AS_APPLICATION,
             access: "",
+            ending: "COMMIT",
+            has_tls: *has_tls,
             port,
             direct: None,
         })
@@ -212,6 +217,11 @@ impl Session {
     /// The server refuses every write of this session. Its role may be read-only, and the server still counts as a primary.
     pub(super) const fn only_read(&mut self) {
         self.access = READ_ONLY;
+    }
+
+    /// From now on, [`run`](Self::run) commits nothing.
+    pub(super) const fn always_roll_back(&mut self) {
+        self.ending = "ROLLBACK";
     }
 
     /// Makes the session fit for named locks. A name must be the same key for all processes, whatever other text they
@@ -282,8 +292,11 @@ impl Session {
             settings(self.set_commit, true)
         );
         let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
-        let all =
-            try_join3(client.batch_execute(&begin), client.query_typed(sql, &values), client.batch_execute("COMMIT"));
+        let all = try_join3(
+            client.batch_execute(&begin),
+            client.query_typed(sql, &values),
+            client.batch_execute(self.ending),
+        );
         self.io.drive(async { texts(all.await?.1) }.boxed()).await
     }
 

@@ -19,7 +19,7 @@ use crate::timestamps::timestamp;
 pub(super) const IS_ROW: &str = "r.namespace = $1 AND r.election = $2 AND r.job = $3";
 pub(super) const IS_SERVER: &str = "s.timeline = $4::bigint AND s.started = $5::timestamptz";
 pub(super) const RETURNING: &str = "RETURNING to_json(r) AS row";
-const IS_DROPPED: &str = "the table has dropped a write without an error; remove what does that: a policy of row level \
+pub(super) const IS_DROPPED: &str = "the table has dropped a write without an error; remove what does that: a policy of row level \
                           security, a trigger or a rule";
 /// The bits from 42 on count the failovers, and the others are the server's clock in milliseconds.
 pub(super) const NEXT_VERSION: &str = "greatest(r.version + 1,

@@ -55,6 +55,9 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
     if database.is_only_read {
         session.only_read();
     }
+    if database.is_dry_run {
+        session.always_roll_back();
+    }
     let mut catalog = inspect(session, database).await?;
     database.known().has_synchronous_names = catalog.has_synchronous_names;
     if !database.is_only_read {
@@ -74,6 +77,16 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
         if database.is_only_read { None } else { schema::check_only_table(session, database, &catalog).await? };
     if is_new {
         create(session, database, &catalog).await?;
+        if database.is_dry_run {
+            database.known().lacks_table = true;
+            let warnings = second_table_warning(&catalog).into_iter().collect();
+            return Ok(Table {
+                name: format!("{}.bellwether", catalog.schema.unwrap_or_default()),
+                server,
+                warnings,
+                is_urgent: true,
+            });
+        }
         catalog = inspect(session, database).await?;
         choice = choose(session, database, &catalog).await?;
     }

@@ -1,6 +1,6 @@
 //! The settings of TLS, and the files that they name.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -17,6 +17,8 @@ use super::parameters::Parameters;
 use crate::files::FileFault;
 use crate::input::{Faults, Setting, printable, redacted_path};
 use crate::pem::{PairFault, certified_key, read_certificates, read_key, root_store};
+
+const PLAIN: &str = "the connection to PostgreSQL is not encrypted; set sslmode=require to forbid that";
 
 /// `sslmode`, from the weakest to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,8 +39,8 @@ pub(super) struct TlsSettings {
     authorities: Option<Authorities>,
     /// The client's certificate and its key.
     client: Option<(NamedFile, NamedFile)>,
-    /// The hosts whose last connection fell back to plain text.
-    fallen_back: Mutex<BTreeSet<String>>,
+    /// The hosts whose last connection fell back to plain text, each with the cause if TLS was expected.
+    fallen_back: Mutex<BTreeMap<String, Option<String>>>,
 }
 
 /// How a connection that began with TLS was made.
@@ -138,7 +140,6 @@ impl TlsSettings {
 
     /// Logs that `sslmode=prefer` has fallen back to plain text, once until the host has TLS again.
     pub(super) fn report(&self, host: &Host, outcome: Outcome<'_>) {
-        const PLAIN: &str = "the connection to PostgreSQL is not encrypted; set sslmode=require to forbid that";
         let mut fallen_back = self.fallen_back.lock().expect("no holder of the lock panics");
         let cause = match outcome {
             Outcome::Encrypted => {
@@ -148,15 +149,22 @@ impl TlsSettings {
             Outcome::NotOffered => "the server offers no TLS",
             Outcome::Failed(failure) => &failure.message,
         };
-        if !fallen_back.insert(host.to_string()) {
+        // If neither side has a certificate, nobody expects TLS.
+        let is_normal = matches!(outcome, Outcome::NotOffered) && self.authorities.is_none() && self.client.is_none();
+        if fallen_back.insert(host.to_string(), (!is_normal).then(|| cause.to_owned())).is_some() {
             return;
         }
-        // If neither side has a certificate, nobody expects TLS.
-        if matches!(outcome, Outcome::NotOffered) && self.authorities.is_none() && self.client.is_none() {
+        if is_normal {
             info!(%host, %cause, "{PLAIN}");
         } else {
             warn!(%host, cause = %printable(cause), "{PLAIN}");
         }
+    }
+
+    /// The warning that [`report`](Self::report) has for the last connection to this host.
+    pub(super) fn warning(&self, host: &Host) -> Option<String> {
+        let fallen_back = self.fallen_back.lock().expect("no holder of the lock panics");
+        Some(format!("{PLAIN}: {}", fallen_back.get(&host.to_string())?.as_ref()?))
     }
 
     fn read(&self) -> Result<Arc<ClientConfig>, Unusable<'_>> {

@@ -11,6 +11,7 @@
 pub mod amount;
 pub mod audit;
 pub mod certificates;
+pub mod check;
 #[cfg(feature = "kubernetes")]
 pub mod cluster;
 pub mod etcd;

@@ -1,0 +1,105 @@
+//! What the timings mean when something fails. docs/deputy.md has the same figures in a table.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::election::{LockKind, RecordKind};
+use crate::input::HumanDuration;
+use crate::timestamps::millis;
+use crate::timings::Timings;
+
+/// With a shorter lease, the lock has expired before an operator could release it.
+const LONG_LEASE_MIN: Duration = Duration::from_mins(1);
+
+#[derive(Serialize)]
+pub(super) struct Outlook {
+    pub(super) failover: Estimate,
+    pub(super) store_outage: Estimate,
+    pub(super) worst_case: Estimate,
+}
+
+#[derive(Serialize)]
+pub(super) struct Estimate {
+    #[serde(flatten)]
+    range: Range,
+    pub(super) message: String,
+}
+
+/// A failure can come at any time between two renewals, so most times are ranges.
+#[derive(Clone, Copy, Serialize)]
+struct Range {
+    min_ms: u64,
+    max_ms: u64,
+}
+
+impl Outlook {
+    pub(super) fn of(timings: &Timings, kind: LockKind) -> Self {
+        Self {
+            failover: failover(timings, kind),
+            store_outage: store_outage(timings, kind),
+            worst_case: worst_case(timings, kind),
+        }
+    }
+}
+
+fn failover(timings: &Timings, kind: LockKind) -> Estimate {
+    if kind == LockKind::Record(RecordKind::Plain) {
+        let message = "a leader whose process has ended is replaced at once".to_owned();
+        return Estimate { range: Range::new(Duration::ZERO, Duration::ZERO), message };
+    }
+    let range = timings.promise().map_or_else(
+        || Range::after_renewal(timings.lease_ttl(), timings),
+        |promise| Range::new(promise.failover_time, promise.failover_time),
+    );
+    Estimate { range, message: format!("a crashed leader is replaced after {range}") }
+}
+
+fn store_outage(timings: &Timings, kind: LockKind) -> Estimate {
+    let leads_for = timings.lease_ttl().saturating_sub(timings.safety_margin() + timings.stop_time());
+    let (range, window) = (Range::after_renewal(leads_for, timings), timings.reconnect_window());
+    let mut message = format!("the leader survives an outage of the store for {range}");
+    if matches!(kind, LockKind::Etcd(_)) && timings.promise().is_none() && window < leads_for {
+        message = format!("{message}, or for {} if its connection to etcd breaks", HumanDuration(window));
+    }
+    Estimate { range, message }
+}
+
+fn worst_case(timings: &Timings, kind: LockKind) -> Estimate {
+    let (lease, interval) = (timings.lease_ttl(), timings.keepalive_interval());
+    // New replicas do not know when the last renewal was, and need a moment to join.
+    let for_newcomers = Range::new(lease.saturating_sub(interval), lease + interval);
+    let (event, range) = if kind == LockKind::Record(RecordKind::Plain) {
+        ("the leader freezes", Range::after_renewal(lease, timings))
+    } else if timings.promise().is_some() {
+        ("the leader and its deputy are lost together", for_newcomers)
+    } else {
+        ("all replicas crash and new ones start", for_newcomers)
+    };
+    let message = if lease < LONG_LEASE_MIN {
+        format!("if {event}, nobody leads for {range}")
+    } else {
+        let way_out = "once the leader is surely dead, bellwether force-release ends the wait";
+        format!("if {event}, nobody leads for about {}; {way_out}", HumanDuration(lease))
+    };
+    Estimate { range, message }
+}
+
+impl Range {
+    fn new(min: Duration, max: Duration) -> Self {
+        Self { min_ms: millis(min), max_ms: millis(max) }
+    }
+
+    /// What is left of a time that begins with each renewal.
+    fn after_renewal(time: Duration, timings: &Timings) -> Self {
+        Self::new(time.saturating_sub(timings.keepalive_interval()), time)
+    }
+}
+
+impl fmt::Display for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [min, max] = [self.min_ms, self.max_ms].map(|ms| HumanDuration(Duration::from_millis(ms)));
+        if min == max { write!(f, "{min}") } else { write!(f, "{min} to {max}") }
+    }
+}

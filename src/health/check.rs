@@ -1,0 +1,56 @@
+//! Asks once whether the application is healthy, for `bellwether check`.
+
+use tokio::sync::mpsc;
+
+use super::containers::{ContainerRuns, HealthRules, PodJudgement, judge};
+use super::prober::Prober;
+use super::{AppHealthConfig, PodHealthConfig};
+use crate::clock;
+use crate::pod::{KubernetesReport, PodStateWatcher, PodUpdate};
+use crate::stores::contract::{Findings, Topic};
+
+/// Sends one probe, or reads the pod's status once.
+pub async fn check_application(config: Option<&AppHealthConfig>) -> Findings {
+    let mut found = Findings::default();
+    let Some(config) = config else { return found };
+    let result = match config {
+        AppHealthConfig::Probed(probe) => Prober::new(probe).probe().await.map_err(|failure| {
+            let fix = if failure.is_not_running() { "start the application" } else { "repair the application" };
+            format!("{failure}, so this replica does not lead; {fix}, or correct --app-health")
+        }),
+        AppHealthConfig::Pod(pod) => judge_pod(pod).await,
+    };
+    match result {
+        Ok(()) => found.pass(Topic::Health, format!("{config}: the application is healthy")),
+        Err(why) => found.fail(Topic::Health, format!("{config}: {why}")),
+    }
+    found
+}
+
+async fn judge_pod(config: &PodHealthConfig) -> Result<(), String> {
+    let (sender, mut updates) = mpsc::channel(1);
+    let mut watcher = PodStateWatcher::new(config.pod.clone(), sender);
+    let first = async {
+        loop {
+            match updates.recv().await.expect("the watcher has the sender") {
+                PodUpdate::Pod(pod) => return Ok(pod),
+                PodUpdate::ApiServer(KubernetesReport::Failed(fault)) => return Err(fault),
+                PodUpdate::ApiServer(_) | PodUpdate::Missing | PodUpdate::Unreadable => {}
+            }
+        }
+    };
+    let pod = tokio::select! {
+        () = watcher.run() => unreachable!("the watcher runs for ever"),
+        pod = first => pod.map_err(|fault| fault.advice(config.pod.namespace.as_deref()))?,
+    };
+    let (mut runs, now) = (ContainerRuns::default(), clock::now().boot);
+    runs.update(&pod, true, now);
+    match judge(&pod, &runs, &HealthRules { own: config.pod.container.clone(), ready: config.options.needs_ready }, now)
+    {
+        // A container that runs is undecided only because it was restarted at some time.
+        PodJudgement::Healthy | PodJudgement::Undecided(_) => Ok(()),
+        PodJudgement::NotStarted(cause) | PodJudgement::Unhealthy(cause) => {
+            Err(format!("{cause}, so this replica does not lead; see kubectl describe pod {}", config.pod.name))
+        }
+    }
+}

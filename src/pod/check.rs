@@ -1,0 +1,81 @@
+//! Tests whether the sidecar could label its pod and record events. Each write is a dry run.
+
+use serde_json::json;
+
+use super::events::EventRecorder;
+use super::metadata::{LabelPlan, PodMetadata};
+use super::pods::{Pods, Selection};
+use super::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
+use crate::election::{Participation, Role};
+use crate::ids::{Revision, Term};
+use crate::stores::contract::{CheckRequest, Findings, Topic, Verdict};
+use crate::stores::kubernetes::{ApiFault, ApiOperation};
+
+/// Tries each kind of request that labelling needs.
+pub async fn check_label(config: &PodLabelConfig, request: &CheckRequest) -> Findings {
+    let mut found = Findings::default();
+    match config {
+        PodLabelConfig::On(config) => {
+            let mut pods = Pods::for_dry_runs((**config).clone());
+            if let Err(fault) = try_label(&mut pods, config, request, &mut found).await {
+                let weight = if config.asked { Verdict::Failed } else { Verdict::Warning };
+                let advice = fault.advice(Some(pods.namespace()));
+                found.add(weight, Topic::Label, format!("cannot label the pod {}: {advice}", config.pod.name));
+            }
+        }
+        PodLabelConfig::Off(LabelOffReason::NoToken) => found.warn(
+            Topic::Label,
+            "the pod is not labelled; mount the service account token into this container, or set --pod-label off",
+        ),
+        PodLabelConfig::Off(
+            LabelOffReason::ByUser | LabelOffReason::OutsideCluster | LabelOffReason::NoElectionLabel,
+        ) => {}
+    }
+    found
+}
+
+async fn try_label(
+    pods: &mut Pods,
+    config: &LabelConfig,
+    request: &CheckRequest,
+    found: &mut Findings,
+) -> Result<(), ApiFault> {
+    let Labels { role_key, leader, election_key, election, term_key, lock_key, .. } = &config.labels;
+    let own = pods.own_for_lock_check().await?;
+    pods.get(Selection::Own, &own.name).await?;
+    let leaders = pods.list(Selection::Others).await?;
+    pods.watch(Selection::Others, &leaders.version).await?;
+    found.pass(Topic::Label, format!("may get, list and watch the pods in the namespace {}", pods.namespace()));
+    if let LabelPlan::Foreign(other) = own.plan_for_lock(&config.labels) {
+        let why = format!("the pod has the label {election_key}={other} of another election");
+        found.fail(Topic::Label, format!("{why}, so it is not labelled; correct that label or --election"));
+        return Ok(());
+    }
+    if request.part == Participation::Observer {
+        return Ok(());
+    }
+    if let Some(other) = pods.with_other_lock(None).await?.pods.first() {
+        let why = format!("the pod {} uses another lock, and newer pods do not lead while it runs", other.name);
+        let fix = "give all pods the same --lock, --namespace and name of the lock";
+        found.warn(Topic::Label, format!("{why}; {fix}: kubectl get pods -L {lock_key} shows which differ"));
+    }
+    // The patch names no version, so it cannot conflict with one of the running sidecar.
+    let patch =
+        json!({"metadata": {"labels": {role_key: leader, election_key: election}, "annotations": {term_key: "0/1"}}});
+    pods.patch_own(ApiOperation::Patch, patch).await?;
+    found.pass(Topic::Label, format!("may label the pod {} with {role_key}={leader}", own.name));
+    match try_event(pods, &own, request).await {
+        Ok(()) => found.pass(Topic::Events, "may create events"),
+        Err(fault) => {
+            found.warn(Topic::Events, format!("cannot create events: {}", fault.advice(Some(pods.namespace()))))
+        }
+    }
+    Ok(())
+}
+
+async fn try_event(pods: &mut Pods, own: &PodMetadata, request: &CheckRequest) -> Result<(), ApiFault> {
+    let (mut recorder, mut events) = EventRecorder::new(request.identity.clone());
+    recorder.record_role(&Role::Leader { term: Term { epoch: request.epoch, token: Revision(1) }, predecessor: None });
+    recorder.send_pending(own, pods.namespace());
+    pods.create_event(&events.try_recv().expect("a new leader records an event")).await
+}
