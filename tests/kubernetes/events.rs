@@ -77,6 +77,8 @@ async fn the_successor_of_a_killed_leader_records_a_warning() -> Result<()> {
         fixture.wait_until_settled()?;
     }
     fixture.sidecar("web-0")?.kill9()?;
+    let successor = fixture.sidecar("web-1")?;
+    ensure!(successor.wait_for_log("after web-0, ")?.contains("WARN"), "{}", successor.log_tail());
     let warning = wait_for_some("the warning", || {
         Ok(fixture.admin().events(&fixture.namespace)?.into_iter().find(|event| event["type"] == "Warning"))
     })?;
