@@ -64,7 +64,6 @@ impl EventRecorder {
     /// pod is labelled. The task runs until the sender is dropped.
     pub(super) fn forwarder(
         &self,
-        namespace: String,
         mut labelled: watch::Receiver<Option<LabelledPod>>,
     ) -> (mpsc::Sender<PendingEvent>, impl Future<Output = ()> + use<>) {
         let (sender, mut waiting) = mpsc::channel(WAITING_MAX);
@@ -72,7 +71,7 @@ impl EventRecorder {
         let task = async move {
             while let Some(pending_event) = waiting.recv().await {
                 if let Ok(Some(own)) = labelled.wait_for(Option::is_some).await.as_deref() {
-                    to_post.try_send(event(&pending_event, &identity, &own.pod, &namespace)).ok();
+                    to_post.try_send(event(&pending_event, &identity, &own.pod, &own.namespace)).ok();
                 }
             }
         };

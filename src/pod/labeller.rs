@@ -407,7 +407,11 @@ impl Labeller {
             Role::Leader { term, .. } => Some(term),
             Role::Follower | Role::Unknown => None,
         };
-        let labelled = self.own.as_ref().map(|own| LabelledPod { pod: own.pod.clone(), led });
+        let labelled = self.own.as_ref().map(|own| LabelledPod {
+            pod: own.pod.clone(),
+            namespace: self.pods.namespace().to_owned(),
+            led,
+        });
         if *self.to_cost_keeper.borrow() != labelled {
             self.to_cost_keeper.send_replace(labelled);
         }

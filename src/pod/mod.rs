@@ -146,7 +146,7 @@ impl LabelTasks {
         let (to_lock_check, other_leaders) = mpsc::channel(1);
         let pods = || Pods::new(config.clone(), to_driver.clone());
         let mut tasks = JoinSet::new();
-        let (warnings, forwarder) = event_recorder.forwarder(pods().namespace().to_owned(), labelled.clone());
+        let (warnings, forwarder) = event_recorder.forwarder(labelled.clone());
         tasks.spawn(forwarder);
         tasks.spawn(labeller::run(
             Labeller::new(pods(), to_driver.clone(), event_recorder, to_cost_keeper, to_lock_check),
