@@ -67,7 +67,7 @@ async fn try_label(
     match try_event(pods, &own, request).await {
         Ok(()) => found.pass(Topic::Events, "may create events"),
         Err(fault) => {
-            found.warn(Topic::Events, format!("cannot create events: {}", fault.advice(Some(pods.namespace()))))
+            found.warn(Topic::Events, format!("cannot create events: {}", fault.advice(Some(pods.namespace()))));
         }
     }
     Ok(())

@@ -42,7 +42,10 @@ async fn a_server_s_certificate_is_checked_against_the_authority() -> Result<()>
     tls(&mut config).ca_file = stranger;
     let error = failure(&config).await?;
     assert_eq!(error.kind, CallErrorKind::Tls);
-    assert_eq!(error.message, "the server's certificate is not signed by a certificate authority in --etcd-ca-file");
+    assert_eq!(
+        error.message,
+        "the server's certificate is not signed by a certificate authority in --etcd-ca-file; use etcd's CA"
+    );
     Ok(())
 }
 

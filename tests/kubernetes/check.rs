@@ -31,7 +31,7 @@ fn check_fails_for_a_reader_and_changes_nothing_with_the_permissions_of_the_char
 
     apply_templates(server, namespace, &[ROLE_FILE], &["--set", "lock.kind=lease"])?;
     wait_for("the chart's role is in force", || admin.may(namespace, NAME, "patch", "", "pods"))?;
-    admin.run_pod(namespace, "web-0", "10.1.0.1")?;
+    admin.write_container_state(namespace, "web-0", &serde_json::json!({"running": {}}), 0)?;
     let before = admin.pod_object(namespace, "web-0")?;
     check(0)?.has("ok", "write", "may update")?.has("ok", "label", "may label")?.has("ok", "events", "")?;
     assert_eq!(admin.pod_object(namespace, "web-0")?, before);

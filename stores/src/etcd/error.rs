@@ -253,7 +253,8 @@ fn tls_message(error: &rustls::Error) -> String {
     use rustls::Error as Tls;
     match error {
         Tls::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "the server's certificate is not signed by a certificate authority in --etcd-ca-file".to_owned()
+            "the server's certificate is not signed by a certificate authority in --etcd-ca-file; use etcd's CA"
+                .to_owned()
         }
         Tls::InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },

@@ -89,6 +89,10 @@ pub(super) async fn access(config: &LeaseConfig, request: &CheckRequest) -> Find
             "create",
             created.as_ref().err(),
         );
+        // In a namespace that does not exist, an update would look like a conflict.
+        if existing.is_none() && created.is_err_and(|error| error.fault.code != ApiCode::Forbidden) {
+            return found;
+        }
         // RBAC comes first, so a conflict with the leader's renewal also proves the permission.
         let updated = leases.within(limit, leases.replace(existing.unwrap_or(&blank))).await;
         add(Verdict::Failed, Topic::Write, "update", updated.as_ref().err());

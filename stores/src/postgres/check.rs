@@ -113,11 +113,13 @@ async fn find_primary(database: &Arc<Database>, limit: Duration) -> Result<Prima
     let (limit, mut failures) = (limit.saturating_add(COMPARISON_TIMEOUT * 2), Vec::new());
     let primary = timeout(limit, Search::default().primary(database, None, &mut failures)).await.ok().flatten();
     primary.ok_or_else(|| {
-        let hosts = database.settings.hosts.iter().enumerate().map(|(at, host)| {
-            let failure = failures.iter().find(|(failed, _)| *failed == at);
-            format!("{host}: {}", failure.map_or_else(|| silent(limit).message, |(_, error)| error.message.clone()))
-        });
-        database.with_names(&hosts.collect::<Vec<_>>().join("; "))
+        let failure_of =
+            |at| failures.iter().find(|(host, _)| *host == at).map_or_else(|| silent(limit), |(_, it)| it.clone());
+        let mut hosts: Vec<_> = database.settings.hosts.iter().zip((0..).map(failure_of)).collect();
+        // Refusals come last, because they may end with SQL to copy.
+        hosts.sort_by_key(|(_, failure)| failure.is_refused());
+        let named: Vec<_> = hosts.iter().map(|(host, failure)| format!("{host}: {}", failure.message)).collect();
+        database.with_names(&named.join("; "))
     })
 }
 
