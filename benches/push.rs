@@ -15,7 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use bellwether::api::{HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, raise_open_file_limit};
+use bellwether::api::{
+    HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, StoreClients, raise_open_file_limit,
+};
 use bellwether::clock;
 use bellwether::election::{KnownLeader, Lead, Participation, PublicState, StoreContact, View};
 use bellwether::ids::{Epoch, Identity, Revision, Term};
@@ -23,6 +25,7 @@ use bellwether::jobs::Jobs;
 use bellwether::locks::{self, LockSettings};
 use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use bellwether::stores::etcd::{ConfiguredEtcd, EtcdConfig};
+use bellwether::survey::StoreReader;
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics};
 use bellwether::time::{Instant, Until};
 use bellwether::timings::{Timings, TimingsRequest};
@@ -117,7 +120,8 @@ fn serve() -> Result<()> {
         let settings =
             LockSettings { identity, epoch: Epoch(0), timings, store: StoreKind::Etcd.capabilities(), seed: 1 };
         let (locks, _unused) = locks::start(lock.claims(ClaimsUser::Sidecar), settings);
-        let shared = Shared::new(about, clock::now, published, commands, metrics, jobs, locks);
+        let reader = StoreReader::new(Arc::new(lock), about.timings);
+        let shared = Shared::new(about, clock::now, published, commands, metrics, StoreClients { jobs, locks, reader });
         println!("{}", local_api.local_addrs().first().context("the local API has no TCP address")?);
         let serving = tokio::spawn(local_api.serve(shared));
         let (sender, mut lines) = mpsc::channel(1);

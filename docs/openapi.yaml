@@ -556,6 +556,45 @@ paths:
           description: The local API is up.
           headers: *leader_headers
         '400': *wrong_validity_head
+  /status/store:
+    get:
+      operationId: getStoredStatus
+      summary: Read the lock from the store, to see whether its holder still renews it
+      description: Each request reads the store. `bellwether status` uses this route, and applications should not poll it.
+      responses:
+        '200':
+          description: What the store shows now.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/StoredStatus'
+              examples:
+                restarted:
+                  value:
+                    wait: {reason: server_changed, lease_s: 300, remaining_s: 281}
+                    candidates: []
+                    warnings: []
+        '503':
+          description: The store is unreachable or refuses the request.
+          headers: *retry_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                away:
+                  value:
+                    error: 'the lock cannot be read: no response within 10s'
+    head:
+      operationId: getStoredStatusHead
+      summary: The same as GET, without the body
+      responses:
+        '200':
+          description: The same meaning as for GET.
+          headers: *plain_headers
+        '503':
+          description: The same meaning as for GET.
+          headers: *retry_headers
   /resign:
     post:
       operationId: resign
@@ -1849,7 +1888,7 @@ components:
             The other values say how the last worker ended; `vanished` means that it stopped sending requests. Missing until there has
             been a worker.
           enum: [present, returned, failed, cancelled, vanished]
-        deputy:
+        deputy: &deputy
           type: object
           description: >-
             The deputy, which is the standby that watches the leader for a fast failover. Missing without `--failover-time`, and on a
@@ -1940,6 +1979,52 @@ components:
           description: The etcd endpoints, in the order of `--etcd-endpoints`. Empty if the store is not etcd.
           items:
             $ref: '#/components/schemas/Endpoint'
+    StoredStatus:
+      type: object
+      required: [wait, candidates, warnings]
+      additionalProperties: false
+      properties:
+        wait:
+          type: [object, 'null']
+          description: What the candidates wait for. Null if the lock is free or is being renewed.
+          required: [reason, lease_s, remaining_s]
+          additionalProperties: false
+          properties:
+            reason:
+              description: '`server_changed` follows a restart or failover of PostgreSQL, and has no fields about a holder.'
+              enum: [silent_holder, server_changed]
+            lease_s:
+              type: integer
+              description: The length of the whole wait.
+            remaining_s:
+              type: [integer, 'null']
+              description: How much longer this sidecar waits.
+            holder:
+              type: string
+            term:
+              type: [integer, 'null']
+            silent_since:
+              type: string
+              description: The holder's last renewal was at this time or earlier.
+            silent_for_s:
+              type: integer
+            renewal_interval_ms:
+              type: integer
+            interval_is_assumed:
+              type: boolean
+        candidates:
+          type: array
+          description: The same list as in `/status`, but current.
+          items:
+            $ref: '#/components/schemas/Candidate'
+        candidates_total:
+          type: integer
+        deputy: *deputy
+        warnings:
+          type: array
+          description: Lasting conditions of the store, such as an etcd version with a known fault.
+          items:
+            type: string
     Candidate:
       type: object
       required: [identity, epoch, registered_at, leading_since, pod_revision]
@@ -2152,6 +2237,9 @@ components:
           description: >-
             What is wrong with the run. `hangs` means that it was still running at a later scheduled time, and so prevented that run.
           enum: [failed, lost, hangs]
+        overdue_since:
+          type: string
+          description: Only in `GET /once`. Since when the job has had no success for one and a half intervals, or has only ever failed.
         reported_at:
           type: string
           description: When a problem with this job was last reported to an invocation, in the field `report`.
@@ -2275,6 +2363,11 @@ components:
       required: [locks, is_cut]
       additionalProperties: false
       properties:
+        warnings:
+          type: array
+          description: Lasting conditions, such as a holder that has stopped renewing. Missing if there is none.
+          items:
+            type: string
         locks:
           type: array
           items:

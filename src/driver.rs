@@ -97,6 +97,12 @@ impl Election {
         self.view.subscribe()
     }
 
+    /// The candidate, for what its view does not show.
+    #[must_use]
+    pub const fn candidate(&self) -> &Candidate {
+        &self.candidate
+    }
+
     /// The next report of the lock, or `None` when it is time for a [`Turn::Tick`]. Cancel-safe.
     ///
     /// # Errors

@@ -30,5 +30,6 @@ pub mod pod;
 pub mod settings;
 pub mod sidecar;
 pub mod signals;
+pub mod survey;
 pub mod telemetry;
 pub mod work;

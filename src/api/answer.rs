@@ -14,6 +14,8 @@ use crate::election::{
 };
 use crate::ids::{PodRevision, Term};
 use crate::named::Named as _;
+use crate::stores::contract::{LockHolder, LockState};
+use crate::survey::{LockWait, StoreReading};
 use crate::time::{ClockReading, Instant, WallTime};
 use crate::timestamps::{millis, seconds};
 use crate::timings::Timings;
@@ -243,6 +245,13 @@ pub struct DeputyBody {
 }
 
 impl DeputyBody {
+    /// The deputy as the lock shows it. `None` if the holder wants none.
+    #[must_use]
+    pub fn stored(holder: &LockHolder) -> Option<Self> {
+        let peer = holder.peer.as_ref()?;
+        Some(Self::of(holder.deputy.as_ref().map(|deputy| DeputyView::named(deputy, peer)).as_ref()))
+    }
+
     /// For a leader that wants a deputy.
     #[must_use]
     pub fn of(deputy: Option<&DeputyView>) -> Self {
@@ -283,6 +292,34 @@ impl<'a> StatusBody<'a> {
                 .enumerate()
                 .map(|(index, url)| EndpointBody::of(url, view.endpoints.get(index)))
                 .collect(),
+        }
+    }
+}
+
+/// The body of `/status/store`.
+#[derive(Debug, Serialize)]
+pub(super) struct StoredStatusBody<'a> {
+    wait: Option<&'a LockWait>,
+    candidates: Vec<CandidateBody<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    candidates_total: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deputy: Option<DeputyBody>,
+    warnings: &'a [String],
+}
+
+impl<'a> StoredStatusBody<'a> {
+    pub(super) fn of(reading: &'a StoreReading, candidates: &'a [CandidateView]) -> Self {
+        Self {
+            wait: reading.wait.as_ref(),
+            candidates: candidates.iter().map(CandidateBody::of).collect(),
+            candidates_total: if let LockState::Keys(keys) = &reading.lock {
+                Some(keys.candidates_total)
+            } else {
+                None
+            },
+            deputy: reading.holder.as_ref().and_then(DeputyBody::stored),
+            warnings: &reading.warnings,
         }
     }
 }

@@ -60,7 +60,7 @@ pub use self::routes::resign::{COOLDOWN_DEFAULT, parse_cooldown};
 use self::routes::{local_api, probes};
 pub use self::running_jobs::RunningJobs;
 pub use self::server::BoundServer;
-pub use self::shared::Shared;
+pub use self::shared::{Shared, StoreClients};
 pub use self::stopped_write::install_sigcont_handler;
 pub use self::workers::SharedWorkers;
 

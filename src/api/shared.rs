@@ -18,11 +18,23 @@ use super::workers::SharedWorkers;
 use crate::election::{Event, NotLeading, View};
 use crate::jobs::Jobs;
 use crate::locks::{LockClient, Owner};
+use crate::survey::StoreReader;
 use crate::telemetry::metrics::Metrics;
 use crate::time::{ClockReading, Instant};
 
 /// The driver's loop turns at least once a second. After ten missed turns in a row the driver is stuck.
 const DRIVER_STUCK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What requests use to reach the store. None of them shares a connection with the election.
+#[derive(Debug)]
+pub struct StoreClients {
+    /// For `/once`.
+    pub jobs: Jobs,
+    /// For `/locks` and `/shards`.
+    pub locks: LockClient,
+    /// For `/status/store`.
+    pub reader: Arc<StoreReader>,
+}
 
 /// What the listeners share. One per process.
 #[derive(Debug)]
@@ -38,6 +50,7 @@ pub struct Shared {
     pub(super) jobs: Jobs,
     running_jobs: RunningJobs,
     pub(super) locks: LockClient,
+    pub(super) reader: Arc<StoreReader>,
     pub(super) info: SidecarInfo,
     /// The time of the driver's last turn, in nanoseconds on the boot clock.
     heartbeat: AtomicU64,
@@ -61,8 +74,7 @@ impl Shared {
         view: watch::Receiver<Arc<View>>,
         commands: mpsc::Sender<Event>,
         metrics: Arc<Metrics>,
-        jobs: Jobs,
-        locks: LockClient,
+        StoreClients { jobs, locks, reader }: StoreClients,
     ) -> Arc<Self> {
         Arc::new(Self {
             clock,
@@ -82,6 +94,7 @@ impl Shared {
             jobs,
             running_jobs: RunningJobs::new(clock),
             locks,
+            reader,
         })
     }
 

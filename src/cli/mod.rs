@@ -98,6 +98,9 @@ enum Command {
     /// Check whether a sidecar is alive, ready or the leader; the exit code gives the result
     #[command(after_help = probe::AFTER_HELP)]
     Probe(Box<ProbeFlags>),
+    /// Print the version, like --version
+    #[command(hide = true)]
+    Version,
     /// The guardian of one run of a command, started by bellwether itself
     #[command(hide = true)]
     Guard(GuardFlags),
@@ -136,6 +139,10 @@ fn run_subcommand(arguments: &[OsString]) -> Exit {
     let (name, outcome) = match cli.command {
         Command::Run(flags) => ("run", run::run(&flags)),
         Command::Exec(flags) => ("exec", exec::exec(&flags)),
+        Command::Version => {
+            print(&command().render_version());
+            return Exit::Done;
+        }
         Command::Guard(flags) => return guard::guard(&flags),
         Command::Once(flags) => ("once", in_runtime(once::run(&flags))),
         Command::Lock(flags) => ("lock", in_runtime(lock::run(&flags))),

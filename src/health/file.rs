@@ -37,7 +37,12 @@ impl FileChecks {
         let age = metadata.modified().ok().and_then(|modified| age_of(modified, clock::now().wall));
         match (max_age, age) {
             (Some(max_age), Some(age)) if age > max_age => {
-                Err(ProbeFailure::Unhealthy(format!("{} was written {} ago", path.display(), HumanDuration(age))))
+                // The exact age would change the cause with each probe, and each change wakes all waiting clients.
+                Err(ProbeFailure::Unhealthy(format!(
+                    "{} was written more than {} ago",
+                    path.display(),
+                    HumanDuration(max_age)
+                )))
             }
             (Some(_) | None, Some(_) | None) => Ok(()),
         }

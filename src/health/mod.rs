@@ -161,6 +161,7 @@ async fn check_health(
 /// Probes for ever, or until the driver is gone.
 async fn judge(config: &ProbeConfig, prober: &mut Prober, reports: &mpsc::Sender<AppHealthReport>) {
     let mut health_tracker = HealthTracker::new(config.thresholds, clock::now().boot);
+    let (mut is_healthy, mut reported_cause) = (false, None);
     loop {
         let begun = clock::now().boot;
         let answer = prober.probe().await;
@@ -168,9 +169,17 @@ async fn judge(config: &ProbeConfig, prober: &mut Prober, reports: &mpsc::Sender
         if let Err(failure) = &answer {
             debug!(probe = %config.target, "a probe of the application failed: {failure}");
         }
-        if let Some(judgement) =
-            health_tracker.record_answer(ended, answer.is_ok() || Protection::NoHealthGate.is_off())
-        {
+        let judgement = health_tracker.record_answer(ended, answer.is_ok() || Protection::NoHealthGate.is_off());
+        is_healthy = judgement.map_or(is_healthy, |judgement| judgement == AppHealth::Healthy);
+        // The cause leaves out the probe's target, because a command or a query can contain a secret.
+        let cause = answer.as_ref().err().filter(|_| !is_healthy).map(|failure| Arc::from(failure.to_string()));
+        if cause.is_some() && cause != reported_cause {
+            reported_cause.clone_from(&cause);
+            if reports.send(AppHealthReport::Cause(cause)).await.is_err() {
+                return;
+            }
+        }
+        if let Some(judgement) = judgement {
             if let (AppHealth::Unhealthy, Err(failure)) = (judgement, &answer) {
                 warn!(probe = %config.target, "the application is unhealthy: {failure}");
             } else {

@@ -185,6 +185,7 @@ impl App {
 #[tokio::test]
 async fn only_changes_are_reported() {
     let mut app = App::new();
+    assert!(matches!(app.report().await, AppHealthReport::Cause(Some(cause)) if cause.contains("No such file")));
     app.says_nothing().await;
     app.appears();
     assert_eq!(app.report().await, AppHealthReport::Health(AppHealth::Healthy));

@@ -54,6 +54,9 @@ pub struct RunJson {
     /// `failed`, `lost` or `hangs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
+    /// Since when a success is overdue. Only a list of jobs has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overdue_since: Option<String>,
     /// When a start last reported on the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_at: Option<String>,
@@ -97,6 +100,13 @@ impl RunJson {
         Some(start.compare(start.slot?, parse_time(&self.slot)?))
     }
 
+    /// The run as a list of jobs shows it at `now`.
+    #[must_use]
+    pub fn listed(job: &JobName, record: &JobRecord, now: WallTime) -> Self {
+        let overdue_since = Some(record.late_from()).filter(|from| now > *from).map(seconds);
+        Self { overdue_since, ..Self::of(job, record, record.trouble_at(now)) }
+    }
+
     /// Takes it from the record of the job.
     #[must_use]
     pub fn of(job: &JobName, record: &JobRecord, trouble: Option<Trouble>) -> Self {
@@ -121,6 +131,7 @@ impl RunJson {
             exit_code,
             last_success: record.last_success.map(seconds),
             trouble: trouble.map(|trouble| trouble.as_str().to_owned()),
+            overdue_since: None,
             reported_at: record.report.as_ref().map(|report| seconds(report.at)),
             renewed_at: renewal.map(|(at, _)| seconds(at)),
             ttl_ms: renewal.map(|(_, ttl)| millis(ttl)),

@@ -7,10 +7,11 @@ use super::FailoverOperation::ReadServer;
 use super::PeerOperation::ListSessions;
 use super::{
     Answer, Call, Claim, Failure, GROUPS_MAX, GroupCounts, GroupJson, GroupName, GroupsJson, HolderJson, HoldersJson,
-    LISTED_MAX, LockName, Operation, SLOTS_MAX, SessionRecord, Slot, Space, Subject,
+    LISTED_MAX, LockName, Operation, Raise, SLOTS_MAX, SessionId, SessionRecord, Slot, Space, Subject,
 };
 use crate::clock;
 use crate::ids::Server;
+use crate::input::HumanDuration;
 use crate::stores::contract::Claims;
 
 /// The holders of one lock, or of all. `timeout` is for each call.
@@ -24,8 +25,18 @@ pub async fn list_holders(
 ) -> Result<HoldersJson, Failure> {
     let reader = Reader::new(claims, timeout).await?;
     let (mut found, is_cut) = reader.list(Space::Locks, name.cloned()).await?;
-    reader.keep_live(&mut found, |session| session.has_gone).await?;
-    Ok(HoldersJson { locks: found.iter().map(|(slot, claim)| HolderJson::of(slot, claim)).collect(), is_cut })
+    let silent = reader.keep_live(&mut found, |session| session.has_gone).await?;
+    let mut of_silent = found.iter().filter(|(_, claim)| silent.contains(&claim.by.session));
+    let silence = of_silent.next().map(|(slot, claim)| {
+        let HolderJson { name, holder, .. } = HolderJson::of(slot, claim);
+        let others = match of_silent.count() {
+            0 => String::new(),
+            count => format!("; the same applies to {count} more of the locks"),
+        };
+        format!("{holder} has not renewed the named lock {name} within its lease, so a waiter can take it over{others}")
+    });
+    let warnings = silence.into_iter().chain(reader.raise.map(why_limited)).collect();
+    Ok(HoldersJson { locks: found.iter().map(|(slot, claim)| HolderJson::of(slot, claim)).collect(), is_cut, warnings })
 }
 
 /// The members of one group, or of all, and their shards. The store has nothing of a group without members, so such a
@@ -68,19 +79,21 @@ pub async fn list_groups(
 struct Reader<'a> {
     claims: &'a dyn Claims,
     server: Server,
+    raise: Option<Raise>,
     timeout: Duration,
 }
 
 impl<'a> Reader<'a> {
     async fn new(claims: &'a dyn Claims, timeout: Duration) -> Result<Self, Failure> {
-        let reader = Self { claims, server: Server::ONLY, timeout };
+        let reader = Self { claims, server: Server::ONLY, raise: None, timeout };
         if !claims.capabilities().loses_writes() {
             return Ok(reader);
         }
         let Answer::Server(found) = reader.call(Operation::Failover(ReadServer)).await? else {
             return Err(unexpected());
         };
-        Ok(Self { server: found.server, ..reader })
+        let raise = found.stored.and_then(|stored| stored.content.raise).filter(|raise| !raise.remaining.is_zero());
+        Ok(Self { raise, server: found.server, ..reader })
     }
 
     async fn call(&self, operation: Operation) -> Result<Answer, Failure> {
@@ -103,14 +116,15 @@ impl<'a> Reader<'a> {
         Ok((found, is_cut))
     }
 
-    /// Only a store that ends sessions deletes their claims together with them.
+    /// Only a store that ends sessions deletes their claims together with them. Returns the sessions that have outlived
+    /// their lease.
     async fn keep_live(
         &self,
         found: &mut Vec<(Slot, Claim)>,
         is_dead: fn(&SessionRecord) -> bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<BTreeSet<SessionId>, Failure> {
         if self.claims.capabilities().ends_sessions() || found.is_empty() {
-            return Ok(());
+            return Ok(BTreeSet::new());
         }
         let Answer::Sessions(sessions) = self.call(Operation::Peer(ListSessions)).await? else {
             return Err(unexpected());
@@ -120,10 +134,21 @@ impl<'a> Reader<'a> {
                 sessions.iter().filter(|(_, it)| !is_dead(&it.content)).map(|(id, _)| id).collect();
             found.retain(|(_, claim)| alive.contains(&claim.by.session));
         }
-        Ok(())
+        Ok(sessions.iter().filter(|(_, it)| it.content.looks_old(clock::now().wall)).map(|(id, _)| *id).collect())
     }
 }
 
 fn unexpected() -> Failure {
     Failure::Unavailable("the store has answered another question".into())
+}
+
+/// Tells a person of [`LockNotice::LeaseLimited`](super::LockNotice::LeaseLimited).
+#[must_use]
+pub fn why_limited(Raise { from, remaining }: Raise) -> String {
+    format!(
+        "--lease-ttl: a failover of PostgreSQL could still lose the first write of this lease, so named locks keep to \
+         {} for another {} min",
+        HumanDuration(from),
+        remaining.as_secs().div_ceil(60)
+    )
 }

@@ -53,6 +53,9 @@ pub struct HoldersJson {
     pub locks: Vec<HolderJson>,
     /// More locks may be held than one answer lists.
     pub is_cut: bool,
+    /// Lasting conditions, one sentence each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// One held slot.

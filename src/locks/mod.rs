@@ -20,7 +20,7 @@ pub use bellwether_core::locks::*;
 pub use self::client::LockClient;
 pub use self::driver::LockDriver;
 pub use self::epochs::{EpochGuard, IfBehind};
-pub use self::holders::{list_groups, list_holders};
+pub use self::holders::{list_groups, list_holders, why_limited};
 pub use self::json::{GrantJson, HeldJson, HolderJson, HoldersJson, UnknownJson};
 pub use self::shards_json::{GroupJson, GroupsJson, MemberJson, ShardJson, ShardListJson, StoppingJson};
 use self::state::SharedLocks;
@@ -40,16 +40,5 @@ pub fn why_deleted(wait: Duration) -> String {
         "somebody has deleted, or the store has lost, the session for named locks, and perhaps all their records; their \
          holders may still act, so no lock can be taken here for {}",
         HumanDuration(wait)
-    )
-}
-
-/// Tells a person of [`LockNotice::LeaseLimited`].
-#[must_use]
-pub fn why_limited(Raise { from, remaining }: Raise) -> String {
-    format!(
-        "--lease-ttl: a failover of PostgreSQL could still lose the first write of this lease, so named locks keep to \
-         {} for another {} min",
-        HumanDuration(from),
-        remaining.as_secs().div_ceil(60)
     )
 }

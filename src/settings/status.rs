@@ -28,14 +28,14 @@ flags! {
         from: Flag<Source> = takes_source(),
         /// The output format: table or json [default: table]
         output: Flag<StatusFormat> = Takes::word("FORMAT", FORMATS).with(|it| it.short('o')),
-        /// Exit with 1 if the election has no leader, or if its leader is unknown. With --all, every listed election
+        /// Exit with 1 if the election has no leader, or if its leader is silent or unknown. With --all, every listed election
         /// must have a leader [default: false]
         require_leader: Flag<bool> = Takes::switch(),
         /// Refresh the status every 2s until you press Ctrl-C. If the output is a pipe, print the status only when it
         /// changes. JSON output has one line for each status
         watch: Flag<bool> = Takes::nothing().with(|it| it.short('w')),
         api: ApiFlags,
-        /// How long to wait for a response [default: 1s for a sidecar, 3s for each server of a store]
+        /// How long to wait for a response [default: 1s for a sidecar, 3s where the store must be read]
         timeout: Flag<Duration> = Takes::duration(),
         store: StoreFlags,
     }
@@ -76,6 +76,8 @@ pub struct SidecarQuery {
     pub address: ApiAddress,
     /// `--timeout`
     pub timeout: Duration,
+    /// The same for a request for which the sidecar must connect to its store.
+    pub store_timeout: Duration,
     /// `--lock`, if it is typed. The sidecar must have it.
     pub lock: Option<String>,
     /// What else it must have.
@@ -136,6 +138,7 @@ fn parse_source(flags: &StatusFlags, faults: &mut Faults) -> Option<StatusSource
     Some(StatusSource::Sidecar(Box::new(SidecarQuery {
         address: address?,
         timeout: timeout?,
+        store_timeout: if flags.timeout.is_set() { timeout? } else { STORE_TIMEOUT },
         lock,
         wanted,
         otherwise,

@@ -32,6 +32,7 @@ use crate::leader_port::{LeaderPort, Observer};
 use crate::pod::{KubernetesReport, PodLabel, PodLife};
 use crate::signals::{Signal, Signals};
 use crate::stores::contract::LockReport;
+use crate::survey::Suspicion;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::report::{Reporter, warning_event};
 use crate::time::{ClockReading, Instant};
@@ -67,6 +68,7 @@ struct Process {
     shared: Arc<Shared>,
     metrics: Arc<Metrics>,
     reporter: Reporter,
+    suspicion: Suspicion,
     /// Notices that are not in the log yet, with the time at which each happened.
     unlogged: Vec<(Notice, ClockReading)>,
     signals: Signals,
@@ -195,6 +197,8 @@ impl Process {
         }
         let next_step = self.run_effects(now);
         self.election.inquire(now);
+        let candidate = self.election.candidate();
+        self.suspicion.on_turn(now.boot, candidate.view(), candidate.record_wait());
         self.orphans.reap_if_due(now.boot);
         next_step
     }
@@ -259,6 +263,7 @@ impl Process {
                 }
                 Effect::Tell(notice) => {
                     self.metrics.observe(&notice);
+                    self.suspicion.on_notice(&notice);
                     self.unlogged.push((notice, now));
                 }
                 Effect::Exit => return NextStep::Exit,

@@ -6,7 +6,7 @@ use futures_util::future::OptionFuture;
 use rustls::crypto::GetRandomFailed;
 use rustls::crypto::ring::default_provider;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
@@ -14,11 +14,11 @@ use super::locks::SidecarLocks;
 use super::state_dir::{BOOT_ID, StateDir};
 use super::{Config, Preference, Process, SidecarError};
 use crate::api::{
-    BoundServer, LocalApi, Shared, SidecarInfo, Telemetry, follow_jobs, install_sigcont_handler, listen_on,
-    raise_open_file_limit,
+    BoundServer, HttpError, LocalApi, Shared, SidecarInfo, StoreClients, Telemetry, follow_jobs,
+    install_sigcont_handler, listen_on, raise_open_file_limit,
 };
 use crate::clock;
-use crate::driver::Election;
+use crate::driver::{Election, ElectionConfig};
 use crate::election::{AppHealthCheck, HeartbeatKey, Participation, Peer, Recovery, Settings};
 use crate::health::{AppHealthConfig, AppProbes};
 use crate::heartbeat::{Heartbeat, HeartbeatConfig};
@@ -28,6 +28,7 @@ use crate::jobs::Jobs;
 use crate::leader_port::{self, BoundPort, LeaderPortConfig};
 use crate::pod::PodLabel;
 use crate::signals::{Signals, restore_default_sigchld};
+use crate::survey::{StoreReader, Suspicion, warn_of_long_waits};
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
 use crate::telemetry::report::Reporter;
 use crate::work::{OrphanReaper, Work};
@@ -70,8 +71,9 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     );
     let locks = SidecarLocks::start(me, random()?, Arc::clone(&metrics));
     locks.client.set_health(config.app_health.is_none());
-    let shared =
-        Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), jobs, locks.client.clone());
+    let reader = StoreReader::new(Arc::clone(&me.store), me.timings);
+    let clients = StoreClients { jobs, locks: locks.client.clone(), reader: Arc::clone(&reader) };
+    let shared = Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), clients);
     shared.promises().inherit(&recovery);
     let app_probes = start_probes(config, &recovery);
     log_start(config, &local_api, &telemetry);
@@ -95,6 +97,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         shared,
         metrics,
         reporter: Reporter::to_stdout(me, &config.pod_label, config.runs_a_command()),
+        suspicion: watch_holder(me, reader, &mut listeners),
         unlogged: Vec::new(),
         signals,
         commands,
@@ -104,6 +107,13 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         settled: None,
         state_dir,
     })
+}
+
+fn watch_holder(me: &ElectionConfig, reader: Arc<StoreReader>, tasks: &mut JoinSet<HttpError>) -> Suspicion {
+    let check = Arc::new(Notify::new());
+    tasks.spawn(Arc::clone(&reader).close_when_idle());
+    tasks.spawn(warn_of_long_waits(Arc::clone(&reader), Arc::clone(&check)));
+    Suspicion::new(reader, me.identity.clone(), check, clock::now().boot)
 }
 
 fn start_probes(config: &Config, recovery: &Recovery) -> AppProbes {

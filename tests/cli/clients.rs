@@ -222,7 +222,7 @@ fn without_etcd_status_names_no_leader_and_no_heir() {
     let mut body = status_body();
     (body["etcd"], body["name"]) = (json!("unreachable"), json!(""));
     let out = table_of(&body);
-    assert!(out.contains("\nLeader    none\n"), "{out}");
+    assert!(out.contains("\nLeader    unknown\n"), "{out}");
     assert!(out.contains("\nNote      this sidecar gets no usable answer from etcd"), "{out}");
     assert_eq!(out.matches("  unknown  ").count(), 3, "{out}");
 }
@@ -247,6 +247,31 @@ fn the_start_of_a_lead_is_the_time_that_the_leader_reports() {
     body["candidates"][0]["leading_since"] = json!("2998-01-01T00:00:00Z");
     let out = table_of(&body);
     assert!(out.contains("\nSince     2998-01-01T00:00:00Z\n"), "{out}");
+}
+
+#[test]
+fn status_shows_how_each_term_ended_and_for_how_long_nobody_led() {
+    let mut body = status_body();
+    body["recent_terms"] = json!([
+        {"name": "web-0", "term": 48213, "seen_at": "d", "ended": null},
+        {"name": "web-1", "term": 9, "seen_at": "c", "ended": "expired", "leaderless_min_ms": 6, "leaderless_max_ms": 15010},
+        {"name": "web-2", "term": 5, "seen_at": "b", "ended": "released", "leaderless_min_ms": 8, "leaderless_max_ms": 8},
+        {"name": "web-0", "term": 3, "seen_at": "a"},
+    ]);
+    let (out, history) = (
+        table_of(&body),
+        "TERM   LEADER  FIRST SEEN  ENDED     THEN NO LEADER FOR\n\
+         48213  web-0   d           -         -\n\
+         9      web-1   c           expired   6ms to 15.0s\n\
+         5      web-2   b           released  8ms\n\
+         3      web-0   a           unknown   unknown\n",
+    );
+    assert!(out.ends_with(history), "{out}");
+}
+
+#[test]
+fn version_is_also_a_subcommand() {
+    assert_eq!(say(&["version"]), said(0, &format!("bellwether {}\n", env!("CARGO_PKG_VERSION")), ""));
 }
 
 #[test]

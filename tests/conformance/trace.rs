@@ -287,6 +287,7 @@ pub fn record(leads: bool) -> CandidateRecord {
         address: Some(Address::new("10.0.0.7:4042", Protocol::Http)),
         peer: None,
         deputy: None,
+        keepalive_interval: None,
         invited: Some(false),
     }
 }

@@ -41,7 +41,7 @@ fn status_says_what_it_cannot_read_and_lists_no_file_of_another_program() -> Res
     std::fs::create_dir(folder.path().join("default.web@no_file.json"))?;
     let (_, said) = status(&["--election", "web"])?;
     assert!(said.contains("job damaged cannot be read") && said.contains("job no_file cannot be read"), "{said}");
-    assert!(!said.contains("missing"), "{said}");
+    assert!(!said.contains("no entry"), "{said}");
     Ok(())
 }
 
@@ -66,7 +66,7 @@ fn with_only_the_kind_of_lock_the_store_answers_if_no_sidecar_does() -> Result<(
     let _leader = Sidecar::start_leader(&election.candidate("one").with(&LONG_LEASE))?;
     let folder = format!("BELLWETHER_LOCK_DIR={}", election.record().parent().expect("it is a file").display());
     let status = ["BELLWETHER_API=unix:/nonexistent", &folder, PROGRAM, "status", "--timeout", "1m", "--lock", "file"];
-    for (name, code, text) in [("test", 0, "Leader    one"), ("typo", 2, "default/typo is missing")] {
+    for (name, code, text) in [("test", 0, "Leader    one"), ("typo", 2, "default/typo has no entry")] {
         let (found, said) = run("env", &[&status[..], &["--election", name]].concat())?;
         assert!(found == Some(code) && said.contains(text), "{said}");
     }

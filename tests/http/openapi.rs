@@ -220,6 +220,7 @@ impl DocumentedAnswers {
         self.ask("POST", end, 200).await?;
         self.ask("POST", end, 409).await?;
         self.ask_both("/once", 200).await?;
+        self.ask_both("/status/store", 200).await?;
         self.ask("DELETE", "/once/nightly", 200).await?;
         self.ask("DELETE", "/once/nightly", 404).await?;
         for (method, target) in [("POST", "/once/nightly"), ("POST", "/once/nightly/end"), ("DELETE", "/once/nightly")]
@@ -238,6 +239,7 @@ impl DocumentedAnswers {
     async fn ask_about_jobs_in_vain(&mut self) -> Result<()> {
         self.sidecar.publish(standby());
         self.ask_both("/once", 503).await?;
+        self.ask_both("/status/store", 503).await?;
         self.ask("POST", "/once/nightly?every=24h&run=01890a5d-ac96-774b-bcce-b302099a8057", 503).await?;
         self.ask("POST", "/once/nightly/end?run=01890a5d-ac96-774b-bcce-b302099a8057", 503).await?;
         self.ask("DELETE", "/once/nightly", 503).await

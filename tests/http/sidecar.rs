@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result};
-use bellwether::api::{Compat, HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, Telemetry};
+use bellwether::api::{Compat, HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, StoreClients, Telemetry};
 use bellwether::election::etcd::{CallErrorKind, CandidateRecord, Operation};
 use bellwether::election::{
     CandidateView, EndpointHealth, EndpointView, Event, KnownLeader, Lead, NotLeading, Participation, PublicState,
@@ -19,6 +19,7 @@ use bellwether::locks::{self, LockClient, LockDriver, LockSettings};
 use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use bellwether::stores::etcd::{ConfiguredEtcd, EtcdConfig};
 use bellwether::stores::settings::parse_store;
+use bellwether::survey::StoreReader;
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics, PushKind};
 use bellwether::time::{ClockReading, Instant, Until, WallTime};
 use bellwether::timings::{Timings, TimingsRequest};
@@ -170,7 +171,15 @@ impl Sidecar {
         let lock = ConfiguredEtcd::new(election, "/bellwether/default/web".parse().map_err(Error::msg)?, etcd);
         let jobs = Jobs::of_sidecar(&lock, &about.identity);
         let (locks, lock_driver) = start_locks(options.locks, &lock, &about)?;
-        let shared = Shared::new(about, clock, seen, sender, Arc::clone(&metrics), jobs, locks.clone());
+        let reader = StoreReader::new(Arc::new(lock), about.timings);
+        let shared = Shared::new(
+            about,
+            clock,
+            seen,
+            sender,
+            Arc::clone(&metrics),
+            StoreClients { jobs, locks: locks.clone(), reader },
+        );
         let api = *local_api.local_addrs().first().context("a TCP address")?;
         let telemetry_address = *telemetry.local_addrs().first().context("a TCP address")?;
         let mut servers = JoinSet::new();

@@ -11,6 +11,7 @@ mod model;
 mod old_etcd;
 mod records;
 mod set_up;
+mod silence;
 mod status;
 mod strangers;
 mod term_ends;

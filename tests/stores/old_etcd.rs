@@ -18,6 +18,9 @@ async fn lock_and_once_warn_of_an_old_etcd_only_on_a_terminal_and_if_the_electio
     let advice = || sidecar.log().into_iter().filter(|line| line.contains(&version)).collect::<String>();
     wait_for("the election's advice", || Ok(!advice().is_empty()))?;
     let expected = usize::from(advice().contains(WARNING));
+    for report in [crate::status::status(&store, &["--all"])?, crate::status::status_of(&sidecar)?] {
+        ensure!(report["warnings"].to_string().matches(WARNING).count() == expected, "{report}");
+    }
     for words in [&["lock", "migrate", "--lease-ttl", "60s"][..], &["once", "nightly", "--every", "24h"]] {
         let command = |election| {
             let mut command = Command::new(BINARY);

@@ -1,13 +1,16 @@
-//! `bellwether status` without a sidecar.
+//! `bellwether status` on every store.
 
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
+use support::etcd::EtcdOptions;
+use support::ports::free_loopback_address;
 use support::sidecar::{Lock, LockStore};
+use support::wall_clock::WallClock;
 use support::{Sidecar, Wait};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
+pub const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 
 /// The exit code and stdout.
 fn run(arguments: &[&[&str]]) -> Result<(i32, String)> {
@@ -24,7 +27,7 @@ fn run(arguments: &[&[&str]]) -> Result<(i32, String)> {
     Ok((code, String::from_utf8(output.stdout)?))
 }
 
-fn table(store: &LockStore, flags: &[&str]) -> Result<(i32, String)> {
+pub fn table(store: &LockStore, flags: &[&str]) -> Result<(i32, String)> {
     run(&[&["status", "--from", "store", "--timeout", "1m"], &store.arguments(), flags])
 }
 
@@ -32,9 +35,18 @@ pub fn status(store: &LockStore, flags: &[&str]) -> Result<Value> {
     Ok(serde_json::from_str(&table(store, &[flags, &["-o", "json"]].concat())?.1)?)
 }
 
-fn status_of(sidecar: &Sidecar) -> Result<Value> {
-    let api = format!("http://{}", sidecar.http());
-    Ok(serde_json::from_str(&run(&[&["status", "--timeout", "1m", "-o", "json", "--api", &api]])?.1)?)
+pub fn table_of(sidecar: &Sidecar, flags: &[&str]) -> Result<(i32, String)> {
+    run(&[&["status", "--timeout", "1m", "--api", &format!("http://{}", sidecar.http())], flags])
+}
+
+pub fn status_of(sidecar: &Sidecar) -> Result<Value> {
+    Ok(serde_json::from_str(&table_of(sidecar, &["-o", "json"])?.1)?)
+}
+
+pub fn wait_until_listed(store: &LockStore, standby: &str) -> Result<()> {
+    Wait::SELDOM.until("the store lists the standby", || {
+        Ok(status(store, &["--election", "test"])?["candidates"][1]["identity"] == standby)
+    })
 }
 
 pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
@@ -49,13 +61,18 @@ pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
     standby.wait_for(|_, body| body["name"] == "one")?;
     assert_eq!(status_of(&standby)?["since"], since);
     assert!(lock == Lock::Queue || status_of(&leader)?["since"] == since);
+    wait_until_listed(store, "two")?;
+    assert_eq!(status_of(&leader)?["candidates"][1]["identity"], "two");
     all_lists_the_elections_with_their_leaders_and_jobs(store).context("--all")
 }
 
 fn an_election_that_does_not_exist_is_missing(store: &LockStore) -> Result<()> {
     for _nothing_is_created in 0..2 {
         let (code, said) = table(store, &["--election", "test"])?;
-        assert!(code == 0 && said.contains("/test is missing\n"), "{said}");
+        assert!(
+            code == 0 && said.contains("/test has no entry in the store\n") && said.contains("--app-health"),
+            "{said}"
+        );
         assert_eq!(status(store, &["--all"])?["elections"], json!([]));
     }
     let report = status(store, &["--election", "test"])?;
@@ -94,4 +111,63 @@ fn all_lists_the_elections_with_their_leaders_and_jobs(store: &LockStore) -> Res
     let (code, said) = table(store, &["--all", "--require-leader"])?;
     assert!(code == 1 && said.starts_with("ELECTION") && said.contains("back_up") && said.contains(" one "), "{said}");
     Ok(())
+}
+
+#[test]
+fn a_sidecar_shows_the_error_of_its_probe_without_the_query() -> Result<()> {
+    let (store, closed) = (LockStore::file()?, free_loopback_address()?);
+    let sidecar = Sidecar::start(
+        &store.sidecar(PROGRAM, "one").with(&["--app-health", &format!("http://{closed}/?key=secret")]),
+    )?;
+    let cause = format!("(--app-health): cannot connect to {closed}");
+    Wait::SELDOM.until("the cause", || Ok(table_of(&sidecar, &[])?.1.contains(&cause)))?;
+    assert!(!status_of(&sidecar)?.to_string().contains("secret"));
+    Ok(())
+}
+
+#[test]
+fn a_job_is_overdue_after_one_and_a_half_intervals() -> Result<()> {
+    let (store, clock) = (LockStore::file()?, WallClock::new()?);
+    for (job, hours_ago) in [("a", 35), ("b", 37)] {
+        clock.set_ahead_by(-hours_ago * 3_600_000)?;
+        let mut once = Command::new(PROGRAM);
+        once.env_clear().envs(clock.environment()).args(["once", job, "--election", "test", "--every", "24h"]);
+        ensure!(once.args(store.arguments()).args(["--", "/bin/true"]).status()?.success());
+    }
+    let (sidecar, _) = Sidecar::start_leader(&store.sidecar(PROGRAM, "one"))?;
+    for (_, said) in [table(&store, &["--election", "test"])?, table(&store, &["--all"])?, table_of(&sidecar, &[])?] {
+        let runs = said.lines().filter(|line| line.contains("exit code 0"));
+        assert_eq!(runs.map(|line| line.contains("overdue")).collect::<Vec<_>>(), [false, true], "{said}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_dead_standby_of_a_folder_is_not_listed() -> Result<()> {
+    let store = LockStore::file()?;
+    let (leader, _) = Sidecar::start_leader(&store.sidecar(PROGRAM, "one").with(&["--lease-ttl", "1h"]))?;
+    let mut standby = Sidecar::start(&store.sidecar(PROGRAM, "two"))?;
+    wait_until_listed(&store, "two")?;
+    standby.kill9()?;
+    for report in [status(&store, &["--election", "test"])?, status_of(&leader)?] {
+        assert_eq!(report["candidates"], json!([{"identity": "one", "role": "leader", "registered_at": null}]));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_raised_lease_and_a_dead_holder_of_a_named_lock_are_reported() -> Result<()> {
+    let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+    let flags = ["lock", "migrate", "--election", "raised", "--lease-ttl", "60s"];
+    assert_eq!(run(&[&flags, &store.arguments(), &["--", "/bin/true"]])?.0, 0);
+    let said = table(&store, &["--election", "raised"])?.1;
+    assert!(said.contains("named locks keep to 15s"), "{said}");
+    let (mut holder, _) = Sidecar::start_leader(&store.sidecar(PROGRAM, "one").with(&["--lease-ttl", "3s"]))?;
+    Wait::SELDOM
+        .until("the lock", || Ok(holder.request("POST", "/locks/a?owner=a&valid_for=1h", &[])?.status == 200))?;
+    holder.kill9()?;
+    Wait::SELDOM.until("the notes", || {
+        let said = table(&store, &["--election", "test"])?.1;
+        Ok(said.contains("one has not renewed the named lock a") && said.contains("one (silent)"))
+    })
 }

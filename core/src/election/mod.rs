@@ -46,5 +46,5 @@ pub use succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT};
 pub use term_end::{Leaderless, TermEnd};
 pub use view::{
     CandidateView, DeputyState, DeputyView, EndpointHealth, EndpointView, KnownLeader, Lead, PublicState,
-    RECENT_TERMS_MAX, RecentTerm, StoreContact, View,
+    RECENT_TERMS_MAX, RecentTerm, RecordWait, StoreContact, View,
 };

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantArray};
 
-use super::etcd::{Alarms, CallErrorKind, CandidateRecord, Operation, Unsupported};
+use super::etcd::{Alarms, CallErrorKind, CandidateKey, CandidateRecord, Operation, Unsupported};
 use super::heartbeat::{NamedDeputy, Peer};
 use super::not_leading::NotLeading;
 use super::readiness::Readiness;
+use super::record::SharedRecord;
 use super::succession::HandoverAnswer;
 use super::term_end::{Leaderless, TermEnd};
 use crate::ids::{Address, Epoch, Identity, Priority, Term};
@@ -267,6 +268,43 @@ pub struct CandidateView {
     pub record: Option<CandidateRecord>,
 }
 
+impl CandidateView {
+    /// The candidate that owns this key in etcd.
+    #[must_use]
+    pub fn of_key(key: &CandidateKey) -> Self {
+        Self {
+            identity: key.owner().clone(),
+            priority: key.priority(),
+            readiness: key.readiness(),
+            has_worker: key.has_worker(),
+            leading_since: key.record.as_ref().and_then(|record| record.leading_since),
+            record: key.record.clone(),
+        }
+    }
+
+    /// The candidates that a record names: its holder if that is wanted, and then the standbys.
+    #[must_use]
+    pub fn in_record(record: &SharedRecord, with_holder: bool) -> Vec<Self> {
+        let leader = record.term().filter(|_| with_holder).map(|term| Self {
+            identity: term.holder.identity(),
+            priority: term.priority.unwrap_or_default(),
+            readiness: term.readiness,
+            has_worker: false,
+            leading_since: record.spec.acquired,
+            record: None,
+        });
+        let standbys = record.note.standbys.iter().map(|standby| Self {
+            identity: standby.identity.clone(),
+            priority: standby.priority,
+            readiness: standby.readiness,
+            has_worker: standby.has_worker,
+            leading_since: None,
+            record: None,
+        });
+        leader.into_iter().chain(standbys).collect()
+    }
+}
+
 /// A term that this sidecar has seen.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RecentTerm {
@@ -278,6 +316,17 @@ pub struct RecentTerm {
     pub ended: Option<TermEnd>,
     /// For how long nobody led after it. `None` until the next term begins, or if that is unknown.
     pub leaderless: Option<Leaderless>,
+}
+
+/// A candidate's wait for a record that it may not claim yet. It changes with each renewal, so it is not in the [`View`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordWait {
+    /// When this candidate first saw the last renewal.
+    pub unchanged_since: Instant,
+    /// When it may claim, unless the record changes.
+    pub ends: Instant,
+    /// A restart, a failover or a restore of the store may have lost later writes.
+    pub is_old: bool,
 }
 
 /// An endpoint's health, as the candidate judges it.

@@ -155,6 +155,18 @@ impl JobRecord {
         self.neighbours.map_or(self.every.interval(), |it| self.slot.since(it.previous).max(it.next.since(self.slot)))
     }
 
+    /// From when the job has gone without a success for too long, by the rule of the alert `BellwetherJobLate`. If no end
+    /// of a run is reported, its start counts as the success.
+    #[must_use]
+    pub fn late_from(&self) -> WallTime {
+        let patience = self.longest_gap().saturating_mul(3) / 2;
+        match (self.last_success, self.state) {
+            (Some(at), _) | (None, RunState::Ended { exit_code: 0, at }) => at.after(patience),
+            (None, RunState::Taken | RunState::Running { .. }) => self.taken_at.after(patience),
+            (None, RunState::Ended { at, .. } | RunState::Lost { at, .. }) => at,
+        }
+    }
+
     /// The same run, in another state.
     pub(super) fn now(&self, state: RunState) -> Self {
         Self { state, ..self.clone() }

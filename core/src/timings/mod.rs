@@ -272,6 +272,15 @@ impl Timings {
         self.keepalive_interval
     }
 
+    /// K, if it is longer than its default. The lock then states it, so that readers do not take its holder for silent.
+    #[must_use]
+    pub fn slow_keepalive_interval(&self) -> Option<Duration> {
+        let default = default_keepalive_interval(self.lease_ttl, self.failover_time.is_some());
+        // The stores keep milliseconds.
+        let stored = Duration::from_millis(self.keepalive_interval.as_millis().try_into().ok()?);
+        (stored > default).then_some(stored)
+    }
+
     /// R: how long one attempt (keep-alive and confirm together) may take.
     #[must_use]
     pub const fn attempt_timeout(&self) -> Duration {

@@ -17,15 +17,17 @@ use crate::api::info::SidecarInfo;
 use crate::api::limits::Limits;
 use crate::api::listener::Peer;
 use crate::api::shared::Shared;
+use crate::api::shared::StoreClients;
 use crate::api::validity::AskedValidity;
 use crate::clock;
 use crate::election::{Lead, Participation, PublicState, View};
 use crate::ids::{Epoch, Identity, Revision, Term};
 use crate::jobs::Jobs;
-use crate::locks::{self, LockClient, LockSettings};
+use crate::locks::{self, LockSettings};
 use crate::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use crate::stores::etcd::ConfiguredEtcd;
 use crate::stores::etcd::EtcdConfig;
+use crate::survey::StoreReader;
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
 use crate::time::Until;
 use crate::timings::{Timings, TimingsRequest};
@@ -50,8 +52,8 @@ fn test_view(leads: bool) -> Arc<View> {
     })
 }
 
-/// No test here uses jobs or locks.
-fn unused(info: &SidecarInfo) -> (Jobs, LockClient) {
+/// No test here uses the store.
+fn unused(info: &SidecarInfo) -> StoreClients {
     let election = ElectionName { name: "web".into(), namespace: "default".into() };
     let etcd = EtcdConfig { endpoints: Vec::new(), tls: None, auth: None };
     let key = "/bellwether/default/web".parse().expect("the key is valid");
@@ -63,7 +65,11 @@ fn unused(info: &SidecarInfo) -> (Jobs, LockClient) {
         store: StoreKind::Etcd.capabilities(),
         seed: 1,
     };
-    (Jobs::of_sidecar(&store, &info.identity), locks::start(store.claims(ClaimsUser::Sidecar), settings).0)
+    StoreClients {
+        jobs: Jobs::of_sidecar(&store, &info.identity),
+        locks: locks::start(store.claims(ClaimsUser::Sidecar), settings).0,
+        reader: StoreReader::new(Arc::new(store), info.timings),
+    }
 }
 
 impl PartlySentEvent {
@@ -84,8 +90,8 @@ impl PartlySentEvent {
         let (commands, _) = mpsc::channel(1);
         let metrics =
             Arc::new(Metrics::new("web", &info.timings, ApiServerUse::Nothing).expect("each metric has its own name"));
-        let (jobs, locks) = unused(&info);
-        let shared = Shared::new(info, clock::now, views, commands, metrics, jobs, locks);
+        let clients = unused(&info);
+        let shared = Shared::new(info, clock::now, views, commands, metrics, clients);
         let (client, socket) = StdUnixStream::pair().expect("a pair of sockets");
         for each in [&client, &socket] {
             each.set_nonblocking(true).expect("a socket can be made non-blocking");

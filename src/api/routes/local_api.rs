@@ -12,7 +12,7 @@ use super::leader::leader;
 use super::locks::shards;
 use super::owners::give_back;
 use super::resign::resign;
-use super::status::{name, status};
+use super::status::{name, status, stored_status};
 use super::{compat, locks, once};
 use crate::api::shared::Shared;
 
@@ -25,6 +25,7 @@ pub(in crate::api) fn routes(shared: Arc<Shared>) -> Router {
         .route("/events", get(events))
         .route("/check", get(check))
         .route("/status", get(status))
+        .route("/status/store", get(stored_status))
         .route("/resign", post(resign))
         .route("/once", get(once::list))
         .route("/once/{job}", post(once::ask).delete(once::forget))

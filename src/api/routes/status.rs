@@ -1,4 +1,4 @@
-//! `/` names the leader, and `/status` describes the whole election.
+//! `/` names the leader, `/status` describes the whole election, and `/status/store` adds what only the store knows.
 
 use std::sync::Arc;
 
@@ -7,9 +7,9 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 
-use crate::api::answer::{NameBody, StatusBody};
+use crate::api::answer::{NameBody, StatusBody, StoredStatusBody};
 use crate::api::connection::{AnswerExtension, record_promise};
-use crate::api::refusal::json;
+use crate::api::refusal::{Refusal, json};
 use crate::api::shared::Shared;
 use crate::api::term_headers::with_term_headers;
 use crate::api::validity::AskedValidity;
@@ -34,4 +34,10 @@ pub(super) async fn status(
     let snapshot = shared.snapshot(&view).limited_to(asked);
     record_promise(&answer, snapshot.leading());
     with_term_headers(json(StatusCode::OK, &StatusBody::of(&snapshot, shared.locks.counts().is_some())), &snapshot)
+}
+
+pub(super) async fn stored_status(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refusal> {
+    let reading = shared.reader.read().await;
+    let reading = reading.map_err(|error| Refusal::unavailable(format!("the lock cannot be read: {error}")))?;
+    Ok(json(StatusCode::OK, &StoredStatusBody::of(&reading, &reading.lock.candidates())))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::page::{Page, Style, Table, Unlisted};
 use super::report::{ReportSource, StatusReport};
-use super::{jobs, locks, shards};
+use super::{jobs, locks, shards, terms};
 use crate::api::DeputyBody;
 use crate::election::DeputyState;
 use crate::input::{HumanDuration, printable};
@@ -17,11 +17,20 @@ const OBSERVER: &str = "observer";
 
 impl StatusReport {
     pub fn page(&self, style: Style) -> Page {
-        let mut facts = vec![("Election", printable(&self.election) + if self.missing { " is missing" } else { "" })];
+        let mut facts = vec![(
+            "Election",
+            printable(&self.election) + if self.missing { " has no entry in the store" } else { "" },
+        )];
         facts.extend(self.record.as_deref().filter(|_| !style.is_brief).map(|record| ("Record", printable(record))));
         facts.push(("Leader", self.leader_line()));
         facts.extend(self.deputy.as_ref().map(|deputy| ("Deputy", deputy_line(deputy))));
-        facts.extend(self.since.as_deref().map(|since| ("Since", style.time(since))));
+        facts.extend(self.since.as_deref().map(|since| {
+            if self.wait.is_some() {
+                ("Silent", format!("since {}", style.time(since)))
+            } else {
+                ("Since", style.time(since))
+            }
+        }));
         let lease = self.leader.as_ref().and_then(|leader| leader.lease_remaining_s);
         facts.extend(lease.map(|left| {
             let left = HumanDuration(Duration::from_secs(left));
@@ -29,15 +38,17 @@ impl StatusReport {
         }));
         facts.push(("Source", self.told_by_line()));
         facts.extend(self.not_leading_line().map(|line| ("", line)));
-        // A sidecar watches the leader. It reads the list of candidates only now and then, at least once in the
-        // life of a lease. So it can know a leader and no candidates.
-        let when = if self.leader.is_some() { "were registered when the list was last read" } else { "are registered" };
+        let is_counted = self.candidates_total.is_some() && self.leader.is_none() && !self.leader_is_unknown;
+        let when = if is_counted { "are registered" } else { "are known" };
+        let held = self.leader.as_ref().map(|leader| leader.term).or_else(|| self.term());
+        let is_newest_held = self.recent_terms.first().is_some_and(|newest| Some(newest.term) == held);
         Page {
             facts,
-            notes: self.notes.iter().map(|note| printable(note)).collect(),
+            notes: self.notes.iter().chain(&self.warnings).map(|note| printable(note)).collect(),
             nothing: (!self.missing && self.candidates.is_empty()).then(|| format!("No candidates {when}.")),
             tables: vec![
                 self.candidates_table(style),
+                terms::table(&self.recent_terms, is_newest_held, style),
                 jobs::table(&self.jobs, style),
                 locks::table(&self.locks, self.locks_are_cut, style),
                 shards::table(&self.shards),
@@ -46,11 +57,9 @@ impl StatusReport {
     }
 
     fn leader_line(&self) -> String {
-        let Some(leader) = &self.leader else {
-            return "none".into();
-        };
-        let epoch = leader.epoch.map(|epoch| format!(", epoch {epoch}")).unwrap_or_default();
-        format!("{}, term {}{epoch}", printable(&leader.identity), leader.term)
+        let term = self.term().map(|term| format!(", term {term}"));
+        let epoch = term.as_ref().and_then(|_| self.leader.as_ref()?.epoch).map(|epoch| format!(", epoch {epoch}"));
+        [Some(printable(&self.leader_name())), term, epoch].into_iter().flatten().collect()
     }
 
     fn told_by_line(&self) -> String {
@@ -105,7 +114,7 @@ impl StatusReport {
         });
         let unlisted = match self.candidates_total.map(|total| usize::try_from(total).unwrap_or(usize::MAX)) {
             Some(total) => Unlisted::Counted(total.saturating_sub(self.candidates.len())),
-            None => Unlisted::Others("and others: only the leader and the candidates that claim first are known"),
+            None => Unlisted::Others("This store lists at most three standbys, and can list one that has died."),
         };
         Table { unlisted, ..Table::new(["CANDIDATE", "ROLE", "REGISTERED"], rows) }
     }
@@ -150,6 +159,10 @@ mod tests {
                 term: 48_213,
                 lease_remaining_s: Some(12),
             }),
+            leader_is_unknown: false,
+            wait: None,
+            warnings: Vec::new(),
+            recent_terms: Vec::new(),
             deputy: None,
             since: Some("2026-11-22T07:00:05Z".into()),
             told_by: ReportSource::Sidecar {

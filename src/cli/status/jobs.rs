@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::Deserialize;
 
 use super::page::{Style, Table};
-use crate::cli::ask::ask;
+use crate::cli::ask::{AskError, ask};
 use crate::input::{HumanDuration, printable};
 use crate::jobs::{RunJson, readable};
 use crate::settings::ApiAddress;
@@ -19,18 +19,17 @@ struct SidecarJobs {
     jobs: Vec<RunJson>,
 }
 
-/// The jobs that a sidecar knows. After an error the list is empty: the sidecar may have no right to read jobs, or be
+/// The jobs that a sidecar knows. After a refusal the list is empty: the sidecar may have no right to read jobs, or be
 /// of a version without jobs, and most elections have none.
-pub async fn of_sidecar(address: &ApiAddress, timeout: Duration) -> Vec<RunJson> {
-    let answer = ask(address, Method::GET, "/once", timeout).await.ok();
-    let body = answer.filter(|answer| answer.status == StatusCode::OK);
-    body.and_then(|answer| serde_json::from_str::<SidecarJobs>(&answer.body).ok())
-        .map_or_else(Vec::new, |body| body.jobs)
+pub async fn of_sidecar(address: &ApiAddress, timeout: Duration) -> Result<Vec<RunJson>, AskError> {
+    let answer = ask(address, Method::GET, "/once", timeout).await?;
+    let body = serde_json::from_str::<SidecarJobs>(&answer.body).ok().filter(|_| answer.status == StatusCode::OK);
+    Ok(body.map_or_else(Vec::new, |body| body.jobs))
 }
 
 /// The jobs among the records of an election.
 pub fn of_records(records: Vec<NamedRecord>, now: WallTime) -> Vec<RunJson> {
-    readable(records).iter().map(|(job, record)| RunJson::of(job, record, record.trouble_at(now))).collect()
+    readable(records).iter().map(|(job, record)| RunJson::listed(job, record, now)).collect()
 }
 
 /// The jobs as a table for people.
@@ -40,7 +39,8 @@ pub fn table(jobs: &[RunJson], style: Style) -> Table {
 
 /// The job, its last run, who has had that, and the result.
 pub fn row(run: &RunJson, style: Style) -> [String; 4] {
-    [printable(&run.job), style.time(&run.taken_at), printable(&run.by), result(run)]
+    let overdue = if run.overdue_since.is_some() { "overdue; last run: " } else { "" };
+    [printable(&run.job), style.time(&run.taken_at), printable(&run.by), format!("{overdue}{}", result(run))]
 }
 
 fn result(run: &RunJson) -> String {

@@ -16,6 +16,9 @@ pub struct ElectionList {
     pub elections: Vec<StatusReport>,
     /// Why the list may be incomplete, one sentence each.
     pub notes: Vec<String>,
+    /// Lasting conditions of the store. Left out if there is none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl ElectionList {
@@ -33,9 +36,12 @@ impl ElectionList {
             [
                 printable(&it.election),
                 printable(&lock_of(it)),
-                it.leader.as_ref().map_or_else(|| "none".into(), |leader| printable(&leader.identity)),
-                it.leader.as_ref().map_or_else(dash, |leader| leader.term.to_string()),
-                it.leader.as_ref().and(it.since.as_deref()).map_or_else(dash, |since| style.time(since)),
+                printable(&it.leader_name()),
+                it.term().map_or_else(dash, |term| term.to_string()),
+                it.since
+                    .as_deref()
+                    .filter(|_| it.leader.is_some() || it.wait.is_some())
+                    .map_or_else(dash, |since| style.time(since)),
                 it.jobs.len().to_string(),
             ]
         };
@@ -49,7 +55,10 @@ impl ElectionList {
         let place = self.namespace.as_ref().map(|it| format!(" in the namespace {it}")).unwrap_or_default();
         Page {
             facts: Vec::new(),
-            notes: of_elections.chain(self.notes.iter().cloned()).map(|note| printable(&note)).collect(),
+            notes: of_elections
+                .chain(self.notes.iter().chain(&self.warnings).cloned())
+                .map(|note| printable(&note))
+                .collect(),
             nothing: self.elections.is_empty().then(|| format!("The store has no elections{place}.")),
             tables: vec![
                 Table::new(

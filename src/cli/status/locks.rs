@@ -42,7 +42,10 @@ impl StatusReport {
     /// Adds the locks, or the note that says why there is no list.
     pub fn add_locks(&mut self, holders: Result<HoldersJson, String>) {
         match holders {
-            Ok(HoldersJson { locks, is_cut }) => (self.locks, self.locks_are_cut) = (locks, is_cut),
+            Ok(HoldersJson { locks, is_cut, warnings }) => {
+                (self.locks, self.locks_are_cut) = (locks, is_cut);
+                self.warnings.extend(warnings);
+            }
             Err(note) => self.notes.push(note),
         }
     }

@@ -1,12 +1,10 @@
 //! `bellwether status`: shows the leader, since when it leads, the other candidates, the jobs, the locks and the shards.
 
 mod election;
-mod etcd;
 mod jobs;
 mod list;
 mod locks;
 mod page;
-mod record;
 mod report;
 mod roles;
 mod screen;
@@ -14,6 +12,8 @@ mod shards;
 mod shorten;
 mod sidecar;
 mod store;
+mod stored_lock;
+mod terms;
 mod watch;
 
 use std::fmt::Write as _;
@@ -37,14 +37,14 @@ The output shows the role of each replica. The leader holds the leader lock, and
 the standby that will try to acquire the lock first. During a rolling update, the heir is a pod of the newest \
 --pod-revision. Observers (--never-lead) and replicas with an unhealthy application do not wait for the lock.
 
-With etcd, replicas are listed in the order in which they registered. A sidecar shows a cached list, which can be out \
-of date by one lease TTL for every 32 replicas. For the current list, read etcd directly with --from store.
+A holder that has missed two renewals is shown as silent, and does not count as a leader.
 
-With a Lease, a file or PostgreSQL, the output lists only the leader and up to three standbys.
+With etcd, replicas are listed in the order in which they registered. With a Lease, a file or PostgreSQL, the output \
+lists only the leader and up to three standbys.
 
 Exit codes:
   0   The status was printed, even if there is no leader or the election was not found.
-  1   The status was printed, but there is no leader and you passed --require-leader.
+  1   The status was printed, but you passed --require-leader and there is no leader, or it is silent.
   2   The store did not respond, or no sidecar of this election responded.
   64  A flag or an environment variable is invalid.
 
@@ -135,7 +135,7 @@ impl Reader {
             (Err(error), Some(Ok(query))) => match store::read_status(query, &mut self.kept).await {
                 // The sidecar may have other settings for the store than the defaults here.
                 Ok(Status::One(report)) if report.missing => Err(anyhow!(
-                    "{error:#}. And the election {} is missing at {}",
+                    "{error:#}. And the election {} has no entry at {}",
                     report.election,
                     query.store.description().name()
                 )),

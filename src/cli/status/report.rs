@@ -3,10 +3,11 @@
 use serde::Serialize;
 use strum::IntoStaticStr;
 
+use super::terms::SeenTerm;
 use crate::api::DeputyBody;
-use crate::election::{DeputyView, NamedDeputy, Peer};
 use crate::jobs::RunJson;
 use crate::locks::{GroupJson, HolderJson};
+use crate::survey::{LockWait, Silence};
 
 /// An election at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -22,8 +23,14 @@ pub struct StatusReport {
     /// Where the record of the lock is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub record: Option<String>,
-    /// The leader. `None` if there is none, or if it is not known.
+    /// The leader. `None` if there is none, if it is not known, or if the holder is silent.
     pub leader: Option<ReportedLeader>,
+    /// The source cannot read the lock, so there may be a leader. Left out if it can.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub leader_is_unknown: bool,
+    /// What the candidates wait for. Left out if the lock is free or is being renewed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait: Option<LockWait>,
     /// The leader's deputy. Left out if the leader wants none, or if the source does not know.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deputy: Option<DeputyBody>,
@@ -33,12 +40,18 @@ pub struct StatusReport {
     pub told_by: ReportSource,
     /// Notes for people, one sentence each.
     pub notes: Vec<String>,
+    /// Lasting conditions that do not keep anybody from leading. Left out if there is none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The candidates, in the order of their registration.
     pub candidates: Vec<ListedCandidate>,
     /// The number of all candidates: `candidates` lists only the oldest. Left out if only those that claim first are
     /// known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub candidates_total: Option<u64>,
+    /// The terms that a sidecar has seen, the newest first. A store keeps none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub recent_terms: Vec<SeenTerm>,
     /// The last run of each scheduled job. Left out if there is none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<RunJson>,
@@ -135,23 +148,54 @@ pub struct ListedCandidate {
 pub enum CandidateRole {
     /// It holds the lock.
     Leader,
+    /// It holds the lock, but has stopped renewing it.
+    Silent,
     /// It claims the lock first when the lock is free.
     Heir,
     /// It claims the lock after the heir.
     Standby,
-    /// It was registered at the last contact with etcd. Its role now is unknown.
+    /// It is listed, but may have died or left since.
     Unknown,
     /// It is the sidecar that sent this report, and it does not want to lead now. It was registered when it last read
     /// the list of candidates.
     Left,
 }
 
-/// The deputy as the lock shows it. `None` if the leader wants none.
-pub fn stored_deputy(peer: Option<&Peer>, deputy: Option<&NamedDeputy>) -> Option<DeputyBody> {
-    peer.map(|peer| DeputyBody::of(deputy.map(|deputy| DeputyView::named(deputy, peer)).as_ref()))
-}
-
 impl StatusReport {
+    /// Replaces the leader with the wait for its lock. Whatever has stopped it may have stopped the other candidates too.
+    pub fn add_wait(&mut self, wait: LockWait) {
+        let me = if let ReportSource::Sidecar { identity, .. } = &self.told_by { Some(identity) } else { None };
+        let mut holder = wait.silence().map(|silence| &silence.holder);
+        for candidate in &mut self.candidates {
+            if holder.take_if(|holder| **holder == candidate.identity).is_some() {
+                candidate.role = CandidateRole::Silent;
+            } else if me != Some(&candidate.identity) {
+                candidate.role = CandidateRole::Unknown;
+            }
+        }
+        self.since = wait.silence().map(|silence| silence.silent_since.clone());
+        self.notes.splice(..0, wait.sentences());
+        (self.leader, self.deputy, self.wait) = (None, None, Some(wait));
+    }
+
+    pub fn silence(&self) -> Option<&Silence> {
+        self.wait.as_ref()?.silence()
+    }
+
+    /// The leader's name, or what stands in its place.
+    pub fn leader_name(&self) -> String {
+        match (&self.leader, self.silence()) {
+            (Some(leader), _) => leader.identity.clone(),
+            (None, Some(silence)) => format!("{} (silent)", silence.holder),
+            (None, None) => if self.leader_is_unknown { "unknown" } else { "none" }.into(),
+        }
+    }
+
+    /// The term of the leader or of the silent holder. Another program that holds a Lease has none.
+    pub fn term(&self) -> Option<i64> {
+        self.leader.as_ref().map(|leader| leader.term).or_else(|| self.silence()?.term).filter(|term| *term != 0)
+    }
+
     /// A report that names no leader, candidate or job.
     pub const fn empty(election: String, told_by: ReportSource) -> Self {
         Self {
@@ -160,6 +204,10 @@ impl StatusReport {
             lock: None,
             record: None,
             leader: None,
+            leader_is_unknown: false,
+            wait: None,
+            warnings: Vec::new(),
+            recent_terms: Vec::new(),
             deputy: None,
             since: None,
             told_by,

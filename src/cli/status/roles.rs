@@ -2,8 +2,9 @@
 
 use super::report::{CandidateRole, ListedCandidate};
 use crate::election::etcd::FRONT_SIZE;
-use crate::election::{Rank, Readiness, order_of_claims};
+use crate::election::{CandidateView, Rank, Readiness, order_of_claims};
 use crate::ids::Priority;
+use crate::timestamps::seconds;
 
 /// Whether the list of candidates is current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +32,20 @@ pub struct RegisteredCandidate {
     pub readiness: Readiness,
     /// It is a standby, and says that it has a worker.
     pub worker: bool,
+}
+
+impl RegisteredCandidate {
+    pub fn of(candidate: &CandidateView) -> Self {
+        let record = candidate.record.as_ref();
+        Self {
+            identity: candidate.identity.to_string(),
+            at: record.map(|record| seconds(record.registered_at)),
+            pod_revision: record.and_then(|record| Some(record.pod_revision.as_ref()?.as_str().to_owned())),
+            priority: candidate.priority.0,
+            readiness: candidate.readiness,
+            worker: candidate.has_worker,
+        }
+    }
 }
 
 /// Gives each candidate its role. `queue` begins with the oldest. If several have the leader's name, the oldest of them

@@ -40,7 +40,14 @@ impl Screen {
     }
 
     fn lines(self, page: &Page, rows: usize) -> Vec<String> {
-        let facts = page.facts.iter().map(|(label, value)| labelled(label, &shorten(value, self.room_for_a_value())));
+        let facts = page.facts.iter().flat_map(|(label, value)| {
+            // The line without a label is a sentence that ends with the cause.
+            if label.is_empty() {
+                self.wrapped(label, value)
+            } else {
+                vec![labelled(label, &shorten(value, self.room_for_a_value()))]
+            }
+        });
         let mut lines: Vec<_> = facts.collect();
         lines.extend(page.notes.iter().take(rows).flat_map(|note| self.wrapped("Note", note)));
         let hidden = page.notes.len().saturating_sub(rows);

@@ -7,17 +7,19 @@ use futures_util::future::OptionFuture;
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
 
-use super::report::{ReportSource, ReportedLeader, StatusReport};
+use super::report::{CandidateRole, ReportSource, ReportedLeader, StatusReport};
 use super::roles::{ListState, RegisteredCandidate, with_roles};
+use super::terms::SeenTerm;
 use super::{jobs, locks};
 use crate::api::DeputyBody;
 use crate::cli::ask::ask;
 use crate::election::{NotLeading, Readiness};
 use crate::named::Named as _;
 use crate::settings::{ApiAddress, SidecarQuery};
+use crate::survey::LockWait;
 
-/// Requests `/status`, and then the jobs, the locks and the shards.
-async fn ask_sidecar(address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
+/// Requests `/status`, and then the stored lock, the jobs, the locks and the shards.
+async fn ask_sidecar(address: &ApiAddress, timeout: Duration, store_timeout: Duration) -> anyhow::Result<StatusReport> {
     // Nothing acts on this answer, so a release need not wait for it.
     let answer = ask(address, Method::GET, "/status?valid_for=0s", timeout).await?;
     ensure!(answer.status == StatusCode::OK, "{address} answered {} to GET /status; is that a sidecar?", answer.status);
@@ -26,8 +28,24 @@ async fn ask_sidecar(address: &ApiAddress, timeout: Duration) -> anyhow::Result<
     // Locks on Leases need rights that most sidecars lack, and the API server records each refusal.
     let (uses_locks, is_lease) = (body.uses_locks, body.etcd.is_none() && body.lock.is_none());
     let locks = OptionFuture::from((uses_locks || !is_lease).then(|| locks::of_sidecar(address, "locks", timeout)));
-    let (jobs, locks) = tokio::join!(jobs::of_sidecar(address, timeout), locks);
-    let mut report = StatusReport { jobs, ..report(address, body) };
+    let stored =
+        OptionFuture::from((body.contact() != Some("unreachable")).then(|| ask_for_stored(address, store_timeout)));
+    let (jobs, locks, stored) = tokio::join!(jobs::of_sidecar(address, timeout), locks, stored);
+    let is_store_read = matches!(stored, Some(Ok(Some(_))));
+    let mut report = match stored {
+        Some(Ok(Some(stored))) => report_with_stored(address, body, stored),
+        Some(Ok(None)) | None => report(address, body),
+        Some(Err(why)) => {
+            let mut report = report(address, body);
+            report.notes.push(format!("the holder's renewals and the list of candidates were not checked: {why}"));
+            report
+        }
+    };
+    match jobs {
+        Ok(jobs) => report.jobs = jobs,
+        // Otherwise another note already says that the store fails.
+        Err(error) => report.notes.extend(is_store_read.then(|| format!("the jobs cannot be read: {error}"))),
+    }
     if locks.as_ref().is_some_and(Result::is_ok) {
         let groups = locks::of_sidecar(address, "shards", timeout).await;
         if uses_locks || groups.is_ok() {
@@ -45,8 +63,8 @@ async fn ask_sidecar(address: &ApiAddress, timeout: Duration) -> anyhow::Result<
 pub async fn read_status(query: &SidecarQuery) -> anyhow::Result<StatusReport> {
     const ADVICE: &str =
         "give the address of a sidecar of the election with --api, or read the store with --from store";
-    let SidecarQuery { address, timeout, lock, wanted, otherwise } = query;
-    let report = ask_sidecar(address, *timeout).await;
+    let SidecarQuery { address, timeout, store_timeout, lock, wanted, otherwise } = query;
+    let report = ask_sidecar(address, *timeout, *store_timeout).await;
     if lock.is_none() && wanted.is_any() {
         return report;
     }
@@ -93,12 +111,16 @@ struct SidecarStatus {
     endpoints: Vec<SidecarEndpoint>,
     /// The newest first.
     #[serde(default)]
-    recent_terms: Vec<SidecarTerm>,
+    recent_terms: Vec<SeenTerm>,
     #[serde(default)]
     uses_locks: bool,
 }
 
 impl SidecarStatus {
+    fn contact(&self) -> Option<&str> {
+        self.etcd.as_deref().or(self.store.as_deref())
+    }
+
     /// The leader's own time, so that all replicas agree. `since` is when this sidecar first saw the leader. That is when
     /// the term began only if the sidecar was there.
     fn leading_since(&self) -> Option<String> {
@@ -114,10 +136,39 @@ impl SidecarStatus {
     }
 }
 
+/// The body of `/status/store`.
 #[derive(Deserialize)]
-struct SidecarTerm {
-    name: String,
-    seen_at: String,
+struct StoredStatus {
+    wait: Option<LockWait>,
+    candidates: Vec<SidecarCandidate>,
+    candidates_total: Option<u64>,
+    deputy: Option<DeputyBody>,
+    warnings: Vec<String>,
+}
+
+/// `None`: the sidecar is of a version without this route.
+async fn ask_for_stored(address: &ApiAddress, timeout: Duration) -> Result<Option<StoredStatus>, String> {
+    // With --compat, such a sidecar responds as for `/`, and a release must not wait for that response.
+    let answer =
+        ask(address, Method::GET, "/status/store?valid_for=0s", timeout).await.map_err(|error| error.to_string())?;
+    match answer.field("error") {
+        Some(why) if answer.status == StatusCode::SERVICE_UNAVAILABLE => Err(why),
+        Some(_) | None => Ok(serde_json::from_str(&answer.body).ok()),
+    }
+}
+
+/// The sidecar's own list of candidates can be old, and it does not know whether another leader still renews.
+fn report_with_stored(address: &ApiAddress, mut body: SidecarStatus, stored: StoredStatus) -> StatusReport {
+    let leads = body.name == body.identity;
+    (body.candidates, body.candidates_total) = (stored.candidates, stored.candidates_total);
+    if !leads && !body.name.is_empty() {
+        body.deputy = stored.deputy;
+    }
+    let mut report = StatusReport { warnings: stored.warnings, ..report(address, body) };
+    if let Some(wait) = stored.wait.filter(|_| !leads) {
+        report.add_wait(wait);
+    }
+    report
 }
 
 #[derive(Deserialize)]
@@ -155,7 +206,8 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         NotLeading::OtherLock("".into()),
     ];
     let gated = gated.map(|why| why.as_str());
-    let contact = body.etcd.as_deref().or(body.store.as_deref());
+    let contact = body.contact();
+    let leader_is_unknown = body.name.is_empty() && contact.is_some_and(|contact| contact != "connected");
     let line = match body.not_leading_reason.as_deref() {
         _ if contact == Some("unreachable") => ListState::Past,
         Some(why) if gated.contains(&why) => ListState::Without(&body.identity),
@@ -183,7 +235,13 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         readiness: Readiness::from_fields(candidate.ready, candidate.job),
         worker: candidate.worker,
     });
-    let candidates = with_roles(&queue.collect::<Vec<_>>(), leader.as_deref(), line);
+    let mut candidates = with_roles(&queue.collect::<Vec<_>>(), leader.as_deref(), line);
+    // A record keeps dead standbys, and one that lives would take a free lock at once.
+    if leader.is_none() && body.candidates_total.is_none() {
+        for other in candidates.iter_mut().filter(|it| it.identity != body.identity) {
+            other.role = CandidateRole::Unknown;
+        }
+    }
     StatusReport {
         election: body.election,
         lock: body.lock,
@@ -208,6 +266,10 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
             not_leading: body.not_leading,
         },
         notes,
+        leader_is_unknown,
+        recent_terms: body.recent_terms,
+        wait: None,
+        warnings: Vec::new(),
         missing: false,
         jobs: Vec::new(),
         locks: Vec::new(),

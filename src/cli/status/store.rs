@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::list::ElectionList;
 use super::report::{ReportSource, StatusReport};
-use super::{Status, etcd, jobs, locks, record};
+use super::{Status, jobs, locks, stored_lock};
 use crate::clock;
 use crate::locks::{list_groups, list_holders};
 use crate::settings::StoreQuery;
@@ -14,8 +14,11 @@ use crate::stores::contract::{
 use crate::stores::formats::job::read_record;
 use crate::time::WallTime;
 
-const MISSING: &str = "the store has no lock, candidate or job of this election; check --election, --namespace, --lock \
-                       and the flags of the store, or list the elections with --all";
+/// A sidecar that may not lead writes nothing, so the store cannot tell these causes apart.
+const NO_CANDIDATE: &str = "no replica claims the lock: no sidecar runs, every application fails --app-health, or the sidecars \
+                            cannot write to this store; bellwether status beside a sidecar shows its reason";
+const OTHER_NAME: &str =
+    "or the sidecars use another --election, --namespace, --lock or store; --all lists the elections of this store";
 
 /// What is kept from one read to the next. All reads must have the same query.
 #[derive(Default)]
@@ -27,7 +30,7 @@ pub struct Connections {
 pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<Status, StoreError> {
     let StoreQuery { store, scope, timeout } = query;
     let (surveyor, claims) = (kept.surveyor.get_or_insert_with(|| store.surveyor(*timeout)), kept.claims.take());
-    let Survey { mut elections, is_cut, mut notes } = surveyor.survey(*scope).await?;
+    let Survey { mut elections, is_cut, mut notes, warnings } = surveyor.survey(*scope).await?;
     let (store, now) = (store.description(), clock::now().wall);
     if *scope != SurveyScope::Election {
         elections.retain(|election| !election.is_missing());
@@ -38,7 +41,7 @@ pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<S
         let with_lock =
             |election: ElectionState| StatusReport { lock: Some(election.kind.into()), ..report(store, election, now) };
         let elections = elections.into_iter().map(with_lock).collect();
-        return Ok(Status::All(ElectionList { namespace, elections, notes }));
+        return Ok(Status::All(ElectionList { namespace, elections, notes, warnings }));
     }
     let election = elections.pop().unwrap_or_else(|| ElectionState {
         name: store.election.clone(),
@@ -59,10 +62,13 @@ pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<S
     }
     report.add_locks(locks::of_store("locks", holders));
     // `bellwether lock` needs no candidate.
-    if !report.locks.is_empty() {
-        report.missing = false;
-        report.notes.retain(|note| note != MISSING);
-    }
+    report.missing &= report.locks.is_empty() && report.shards.is_empty();
+    let has_candidates = report.candidates_total.is_some_and(|total| total > 0);
+    report
+        .notes
+        .extend((report.leader.is_none() && !has_candidates && report.wait.is_none()).then(|| NO_CANDIDATE.to_owned()));
+    report.notes.extend(report.missing.then(|| OTHER_NAME.to_owned()));
+    report.warnings.extend(warnings);
     report.notes.extend(notes);
     Ok(Status::One(Box::new(report)))
 }
@@ -70,16 +76,21 @@ pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<S
 fn report(store: &StoreDescription, election: ElectionState, now: WallTime) -> StatusReport {
     let missing = election.is_missing();
     let ElectionState { name, kind, place, lock, records } = election;
+    let source = if let Ok(LockState::Keys(keys)) = &lock {
+        ReportSource::Etcd { lock_key: place.clone(), revision: keys.revision.0 }
+    } else {
+        ReportSource::Store { lock: kind, place: place.clone() }
+    };
     let empty = StatusReport {
         lock: store.record().map(|_| kind.to_owned()),
         record: store.record().map(|_| place.clone()),
-        ..StatusReport::empty(name.to_string(), ReportSource::Store { lock: kind, place: place.clone() })
+        ..StatusReport::empty(name.to_string(), source)
     };
     let mut report = match lock {
-        Ok(LockState::Keys(keys)) => etcd::report(&name, &place, keys),
-        Ok(LockState::Record { record, holder_has_gone, .. }) => record::report(empty, &record, holder_has_gone, now),
-        Ok(LockState::Missing) => empty,
-        Err(error) => StatusReport { notes: vec![format!("the lock cannot be read: {error}")], ..empty },
+        Ok(lock) => stored_lock::report(empty, &lock, now),
+        Err(error) => {
+            StatusReport { leader_is_unknown: true, notes: vec![format!("the lock cannot be read: {error}")], ..empty }
+        }
     };
     match records {
         Ok(records) => {
@@ -91,6 +102,5 @@ fn report(store: &StoreDescription, election: ElectionState, now: WallTime) -> S
         Err(StoreError::Refused(_)) => report.notes.push("this user may not read the jobs, if there are any".into()),
         Err(error) => report.notes.push(format!("the jobs cannot be read: {error}")),
     }
-    report.notes.extend(missing.then(|| MISSING.to_owned()));
     StatusReport { missing, ..report }
 }

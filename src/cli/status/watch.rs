@@ -22,6 +22,7 @@ use crate::cli::output::{fail, no_answer, print};
 use crate::clock;
 use crate::input::{HumanDuration, printable};
 use crate::settings::StatusFormat;
+use crate::survey::WaitReason;
 use crate::time::WallTime;
 use crate::timestamps::seconds;
 
@@ -151,7 +152,7 @@ impl Known {
         match (&self.failure, &self.status) {
             (None, Some((Status::One(report), _))) => Ok((vec![without_renewals(report)], Vec::new())),
             (None, Some((Status::All(list), _))) => {
-                Ok((list.elections.iter().map(without_renewals).collect(), list.notes.clone()))
+                Ok((list.elections.iter().map(without_renewals).collect(), [&*list.notes, &*list.warnings].concat()))
             }
             (failure, _) => Err(failure.clone()),
         }
@@ -170,8 +171,13 @@ fn without_renewals(report: &StatusReport) -> StatusReport {
     for job in &mut report.jobs {
         job.renewed_at = None;
     }
-    for note in report.notes.iter_mut().filter(|note| note.contains(" ago)")) {
-        note.truncate(note.rfind(" (").unwrap_or(0));
+    if let Some(wait) = &mut report.wait {
+        let sentences = wait.sentences();
+        report.notes.retain(|note| !sentences.contains(note));
+        (report.since, wait.remaining_s) = (None, None);
+        if let WaitReason::SilentHolder(silence) = &mut wait.reason {
+            (silence.silent_since, silence.silent_for_s) = (String::new(), 0);
+        }
     }
     report
 }

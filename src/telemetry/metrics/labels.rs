@@ -19,6 +19,8 @@ pub enum RequestPath {
     Check,
     #[strum(serialize = "/status")]
     Status,
+    #[strum(serialize = "/status/store")]
+    StoredStatus,
     #[strum(serialize = "/resign")]
     Resign,
     #[strum(serialize = "/once")]
@@ -55,6 +57,8 @@ impl RequestPath {
             Self::Events => &["200", "503"],
             Self::Check => &["200", "400", "412"],
             Self::Status => &["200"],
+            // Only people ask for it, so no alert needs a series that starts at zero.
+            Self::StoredStatus => &[],
             Self::Resign => &["202", "400", "403", "409", "503"],
             Self::Jobs => &["200", "503"],
             Self::Job => &["200", "400", "403", "404", "409", "503"],
@@ -92,10 +96,20 @@ impl RequestPath {
         Self::VARIANTS.iter().copied().filter(|each| *each != Self::Other)
     }
 
-    /// Whether it is about scheduled jobs, named locks or shards, not about the leader.
+    /// Whether its response needs a request to the store.
     #[must_use]
     pub const fn waits_for_the_store(self) -> bool {
-        matches!(self, Self::Jobs | Self::Job | Self::JobEnd | Self::Locks | Self::Lock | Self::Groups | Self::Group)
+        matches!(
+            self,
+            Self::StoredStatus
+                | Self::Jobs
+                | Self::Job
+                | Self::JobEnd
+                | Self::Locks
+                | Self::Lock
+                | Self::Groups
+                | Self::Group
+        )
     }
 }
 

@@ -24,6 +24,8 @@ pub struct LockHolder {
     pub term: Option<Revision>,
     /// The stored lease. `None` if the lock has none.
     pub lease: Option<Duration>,
+    /// Its renewal interval. A holder states it only if it is longer than the default.
+    pub stated_interval: Option<Duration>,
     /// Its heartbeat port.
     pub peer: Option<Peer>,
     /// The standby that may release the lock.
@@ -62,13 +64,14 @@ impl LockState {
 impl LockHolder {
     fn of_keys(keys: &ElectionSnapshot) -> Option<Self> {
         let lock = keys.lock.as_ref()?;
-        let record = keys.candidates.iter().find(|key| key.is_of(lock)).and_then(|key| key.record.as_ref());
+        let record = keys.holder_key.as_ref().and_then(|key| key.record.as_ref());
         let (lease, remaining) = (keys.lock_lease, keys.lock_lease_remaining);
         Some(Self {
             identity: lock.holder.clone(),
             epoch: record.map(|record| record.epoch),
             term: Some(lock.create_revision),
             lease,
+            stated_interval: record.and_then(|record| record.keepalive_interval),
             peer: record.and_then(|record| record.peer.clone()),
             deputy: record.and_then(|record| record.deputy.clone()),
             renewal: remaining.map(RenewalSign::RemainingTtl),
@@ -84,6 +87,7 @@ impl LockHolder {
             epoch: term.map(|term| term.epoch),
             term: term.map(|term| term.token),
             lease: record.duration(),
+            stated_interval: term.and_then(|term| term.keepalive_interval),
             peer: term.and_then(|term| term.peer.clone()),
             deputy: term.and_then(|term| term.deputy.clone()),
             renewal: record.spec.renewed.map(RenewalSign::RenewedAt),
@@ -92,10 +96,12 @@ impl LockHolder {
         })
     }
 
-    /// How often the holder is assumed to renew. `None` if the lock has no lease.
+    /// How often the holder renews: the interval that it states, or else the default. `None` if the lock has no lease.
     #[must_use]
     pub fn renewal_interval(&self) -> Option<Duration> {
-        self.lease.map(|lease| default_keepalive_interval(lease, self.peer.is_some()))
+        self.lease.map(|lease| {
+            self.stated_interval.unwrap_or_else(|| default_keepalive_interval(lease, self.peer.is_some())).min(lease)
+        })
     }
 
     /// The holder is silent after this time without a renewal, in which it has missed two. The interval of another

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{ElectionName, NamedRecord, StoreCall, StoreError};
-use crate::election::SharedRecord;
 use crate::election::etcd::{CandidateKey, LockKey};
+use crate::election::{CandidateView, SharedRecord};
 use crate::ids::{Revision, Server};
 
 /// Nobody reads a longer list, and in etcd each election costs three calls.
@@ -48,6 +48,8 @@ pub struct Survey {
     pub is_cut: bool,
     /// Other reasons why the list may be incomplete, one sentence each.
     pub notes: Vec<String>,
+    /// Lasting conditions of the store, such as a faulty version, one sentence each.
+    pub warnings: Vec<String>,
 }
 
 /// One election.
@@ -80,6 +82,7 @@ impl ElectionState {
 
 /// The lock of an election.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "one survey has the same variant for nearly all elections")]
 pub enum LockState {
     /// Keys in etcd.
     Keys(ElectionSnapshot),
@@ -99,6 +102,16 @@ pub enum LockState {
 }
 
 impl LockState {
+    /// The candidates that the store lists, including the holder.
+    #[must_use]
+    pub fn candidates(&self) -> Vec<CandidateView> {
+        match self {
+            Self::Keys(keys) => keys.candidates.iter().map(CandidateView::of_key).collect(),
+            Self::Record { record, holder_has_gone, .. } => CandidateView::in_record(record, !holder_has_gone),
+            Self::Missing => Vec::new(),
+        }
+    }
+
     /// The lock in a store that knows nothing about processes.
     pub(crate) fn of(record: SharedRecord, unrenewed_for: Option<Duration>, server: Server) -> Self {
         Self::Record { record: Box::new(record), holder_has_gone: false, unrenewed_for, server }
@@ -112,6 +125,8 @@ pub struct ElectionSnapshot {
     pub lock_key: String,
     /// The lock key, if it exists.
     pub lock: Option<LockKey>,
+    /// The candidate key of the lock's holder, even if it is not among the oldest.
+    pub holder_key: Option<CandidateKey>,
     /// The oldest candidates, at most [`CANDIDATES_LISTED_MAX`](crate::election::etcd::CANDIDATES_LISTED_MAX), oldest first.
     pub candidates: Vec<CandidateKey>,
     /// How many candidates there are in all.

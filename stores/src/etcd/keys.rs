@@ -1,5 +1,7 @@
 //! The keys of an election and their values.
 
+use std::time::Duration;
+
 use etcd_client::{GetOptions, KeyValue, ResponseHeader, SortOrder, SortTarget, TxnOp};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -15,7 +17,7 @@ use crate::formats::deputy::HeartbeatJson;
 use crate::formats::note::AddressJson;
 use crate::ids::{ClusterId, Epoch, Identity, LeaseId, MemberId, Nonce, PodRevision, Priority, RaftTerm, Revision};
 use crate::lock_key::LockKeyName;
-use crate::timestamps::{timestamp, wall_time};
+use crate::timestamps::{millis, timestamp, wall_time};
 
 /// The version of the record and of the announcement.
 const RECORD_VERSION: u32 = 1;
@@ -216,6 +218,8 @@ struct CandidateRecordJson {
     job: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     worker: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    keepalive_ms: Option<u64>,
     #[serde(flatten)]
     address: AddressJson,
     #[serde(flatten)]
@@ -239,6 +243,7 @@ pub(super) fn candidate_record_json(record: &CandidateRecord) -> Vec<u8> {
         worker: record.has_worker,
         address: AddressJson::of(record.address.as_ref()),
         heartbeat: HeartbeatJson::of(record.peer.as_ref(), record.deputy.as_ref()),
+        keepalive_ms: record.keepalive_interval.map(millis),
         invited: record.invited,
     };
     serde_json::to_vec(&json).expect("numbers and timestamps always serialize")
@@ -266,6 +271,7 @@ fn parse_record(value: &[u8]) -> Option<CandidateRecord> {
         address: json.address.read(),
         peer: json.heartbeat.peer(),
         deputy: json.heartbeat.deputy(),
+        keepalive_interval: json.keepalive_ms.map(Duration::from_millis),
         invited: json.invited,
     })
 }
@@ -287,6 +293,7 @@ mod tests {
             readiness: Readiness::Unknown,
             has_worker: false,
             address: None,
+            keepalive_interval: None,
             invited: None,
             peer: None,
             deputy: None,

@@ -1,5 +1,7 @@
 //! Finds out what kind of server answers at an endpoint, its version, and its raised alarms.
 
+use std::time::Duration;
+
 use hyper::StatusCode;
 use serde::Deserialize;
 
@@ -37,20 +39,25 @@ pub(super) async fn probe(endpoint: &Endpoint, session: &Session) -> Result<Answ
 /// Logs the election's advice on the version, for a process without an election. It does not ask again after a
 /// timeout, so a slow answer delays only one attempt. The other calls report an endpoint that fails.
 pub(super) async fn check_version(endpoint: &Endpoint) {
+    if !endpoint.take_turn_to_ask_version() {
+        return;
+    }
+    match ask_version(endpoint, CALL_TIMEOUT).await {
+        Ok(Some(version)) => advise_on_version(endpoint.url(), &version),
+        Err(error) if error.kind != CallErrorKind::Timeout => endpoint.return_turn_to_ask_version(),
+        Ok(None) | Err(_) => {}
+    }
+}
+
+/// `None` if the server does not show its version to this user.
+pub(super) async fn ask_version(endpoint: &Endpoint, timeout: Duration) -> Result<Option<String>, CallError> {
     let ask = |session: Session| async move {
         match session.client().await?.status().await.map_err(|it| from_client_error(&it)) {
             Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(version_page(endpoint).await),
             status => Ok(Some(status?.version().to_owned())),
         }
     };
-    if !endpoint.take_turn_to_ask_version() {
-        return;
-    }
-    match endpoint.call(CALL_TIMEOUT, ask).await {
-        Ok(Some(version)) => advise_on_version(endpoint.url(), &version),
-        Err(error) if error.kind != CallErrorKind::Timeout => endpoint.return_turn_to_ask_version(),
-        Ok(None) | Err(_) => {}
-    }
+    endpoint.call(timeout, ask).await
 }
 
 /// Checks that the server can hold a lock, by renewing a lease that cannot exist. etcd answers that the lease has 0

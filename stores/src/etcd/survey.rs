@@ -13,7 +13,9 @@ use super::credentials::Credentials;
 use super::endpoint::{CONNECT_TIMEOUT_MAX, Endpoint, Session};
 use super::error::{EtcdError, call_error, from_client_error, store_error};
 use super::keys::ElectionKeys;
+use super::probe::ask_version;
 use super::records::list;
+use super::version::known_problem;
 use crate::contract::{
     ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, StoreCall, Survey, SurveyScope,
     Surveyor,
@@ -38,16 +40,25 @@ pub(super) struct KeySurveyor {
     timeout: Duration,
     /// The one that has answered last is the first. It is empty before the first read.
     endpoints: Vec<Arc<Endpoint>>,
+    /// The warning about the version of the first endpoint. `None` until that endpoint was asked.
+    warnings: Option<Vec<String>>,
 }
 
 impl KeySurveyor {
     pub(super) fn new(config: &EtcdConfig, election: &ElectionName, key: &LockKeyName, timeout: Duration) -> Self {
-        Self { config: config.clone(), election: election.clone(), key: key.clone(), timeout, endpoints: Vec::new() }
+        Self {
+            config: config.clone(),
+            election: election.clone(),
+            key: key.clone(),
+            timeout,
+            endpoints: Vec::new(),
+            warnings: None,
+        }
     }
 
     /// Reads from the first endpoint that answers. If none does, the error contains the reason of each.
     async fn read(&mut self, scope: SurveyScope) -> Result<Survey, EtcdError> {
-        let Self { config, election, key, timeout, endpoints } = self;
+        let Self { config, election, key, timeout, endpoints, warnings } = self;
         if endpoints.is_empty() {
             *endpoints = Endpoint::all(config, &Credentials::read(config)?, CONNECT_TIMEOUT_MAX.min(*timeout), None)?;
         }
@@ -60,10 +71,18 @@ impl KeySurveyor {
                 SurveyScope::Store => reader.all(DEFAULT_PREFIX).await,
             };
             match read {
-                Ok(survey) => return Ok(survey),
+                Ok(survey) => {
+                    if warnings.is_none() {
+                        let version = ask_version(&endpoints[0], *timeout).await.ok().flatten();
+                        let problem = |version: String| Some(format!("etcd {version}: {}", known_problem(&version)?));
+                        *warnings = Some(version.and_then(problem).into_iter().collect());
+                    }
+                    return Ok(Survey { warnings: warnings.clone().unwrap_or_default(), ..survey });
+                }
                 Err(failure) => failures.push((endpoints[0].url().to_owned(), failure)),
             }
             endpoints.rotate_left(1);
+            *warnings = None;
         }
         // The credentials may be outdated.
         endpoints.clear();
@@ -103,7 +122,7 @@ impl Reader<'_> {
             self.with_records(election, &key, self.keys(&key).await).await
         };
         let elections = futures_util::stream::iter(found).map(read).buffered(CONCURRENT_MAX).collect().await;
-        Ok(Survey { elections, is_cut: !is_complete, notes: Vec::new() })
+        Ok(Survey { elections, is_cut: !is_complete, ..Survey::default() })
     }
 
     /// The elections that have keys with this prefix, each with whether it is a queue. And whether these are all.
@@ -208,9 +227,15 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
     if vetoes.other_layout {
         warnings.push("the lock key has the candidates of a queue; to see them, set --lock queue".into());
     }
+    let mut holder_key = lock.as_ref().and_then(|lock| candidates.iter().find(|key| key.is_of(lock))).cloned();
+    if let Some(lock) = lock.as_ref().filter(|_| holder_key.is_none() && candidates_total > candidates.len() as u64) {
+        let read = client.get(name.candidate(&lock.holder), None).await.map_err(|error| from_client_error(&error))?;
+        holder_key = read.kvs().first().map(|kv| keys.candidate_key(kv)).filter(|key| key.is_of(lock));
+    }
     let candidates = candidates.into_iter().filter(|key| as_job(key).is_none());
     let candidates = candidates.map(|key| CandidateKey { identity: key.owner().clone(), ..key }).collect();
     Ok(ElectionSnapshot {
+        holder_key,
         lock_key,
         lock,
         candidates,

@@ -17,6 +17,7 @@ use crate::clock;
 use crate::contract::{
     ELECTIONS_LISTED_MAX, ElectionName, ElectionState, LockState, StoreCall, StoreError, Survey, SurveyScope, Surveyor,
 };
+use crate::election::Holder;
 use crate::ids::Server;
 
 pub(super) struct FolderSurveyor {
@@ -81,8 +82,12 @@ fn read_lock(folder: &Folder<'_>, names: &Names) -> Result<LockState, FolderFaul
     let Some(content) = folder.read(&file)?.filter(|content| !record::is_blank(content) && !is_foreign(content)) else {
         return Ok(LockState::Missing);
     };
-    let record = record::parse(&content).map_err(|why| folder.fault(&file, &why.to_string()))?;
+    let mut record = record::parse(&content).map_err(|why| folder.fault(&file, &why.to_string()))?;
     let holder_has_gone = record.holder().is_some_and(|holder| life::has_gone(folder, names, holder));
+    record
+        .note
+        .standbys
+        .retain(|it| !it.nonce.is_some_and(|nonce| life::has_gone(folder, names, &Holder::of(&it.identity, nonce))));
     // The holder runs on this machine, so it has the same clock.
     let unrenewed_for = record.spec.renewed.map(|renewed| clock::now().wall.since(renewed));
     Ok(LockState::Record { record: Box::new(record), holder_has_gone, unrenewed_for, server: Server::ONLY })

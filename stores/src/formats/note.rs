@@ -31,6 +31,8 @@ pub struct LeaderJson {
     job: bool,
     #[serde(default, skip_serializing_if = "Not::not")]
     workers: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    keepalive_ms: Option<u64>,
     #[serde(flatten)]
     address: AddressJson,
     #[serde(flatten)]
@@ -71,6 +73,7 @@ impl LeaderJson {
             priority: term.priority.map(|priority| priority.0),
             ready: term.readiness.field(),
             job: term.readiness.is_of_job(),
+            keepalive_ms: term.keepalive_interval.map(millis),
             workers: term.knows_workers,
             address,
             heartbeat: HeartbeatJson::of(term.peer.as_ref(), term.deputy.as_ref()),
@@ -84,6 +87,7 @@ impl LeaderJson {
             lease: self.ttl_ms.map(Duration::from_millis),
             priority: self.priority.map(Priority),
             readiness: Readiness::from_fields(self.ready, self.job),
+            keepalive_interval: self.keepalive_ms.map(Duration::from_millis),
             knows_workers: self.workers,
             address: self.address.read(),
             peer: self.heartbeat.peer(),

@@ -225,7 +225,17 @@ impl Leases {
 
     /// `None`: the object has changed or gone.
     pub(super) async fn replace(&self, object: &DynamicObject) -> Result<Option<DynamicObject>, LeaseError> {
-        self.unless_changed(self.api().await?.replace(&object.name_any(), &self.post_params(), object).await)
+        self.replace_as(None, object).await
+    }
+
+    /// The same, under the name of another field manager than this program's default.
+    pub(super) async fn replace_as(
+        &self,
+        manager: Option<&str>,
+        object: &DynamicObject,
+    ) -> Result<Option<DynamicObject>, LeaseError> {
+        let params = PostParams { field_manager: manager.map(str::to_owned), ..self.post_params() };
+        self.unless_changed(self.api().await?.replace(&object.name_any(), &params, object).await)
     }
 
     pub(super) async fn delete(

@@ -25,6 +25,10 @@ pub(super) struct ElectionLease {
     last: Mutex<Option<DynamicObject>>,
 }
 
+/// The field manager of a standby's writes. The API server keeps one time for each manager, and the holder's must remain
+/// the time of its last renewal.
+const STANDBY_MANAGER: &str = "bellwether-standby";
+
 impl RecordAccess for ElectionLease {
     fn call<'a>(
         &'a self,
@@ -65,8 +69,10 @@ impl ElectionLease {
             RecordCall::Create(_) => self.leases.create(&object::blank(&self.leases.config.name)).await?,
             RecordCall::Write(write) => {
                 let last = self.last().clone();
+                let keeps_spec =
+                    last.as_ref().is_some_and(|last| object::read(last).is_ok_and(|it| it.spec == write.spec));
                 let Some(object) = last.and_then(|last| object::with(last, &write)) else { return Ok(None) };
-                self.leases.replace(&object).await?
+                self.leases.replace_as(keeps_spec.then_some(STANDBY_MANAGER), &object).await?
             }
         };
         written.map(|object| self.keep_newest(object).map(RecordAnswer::Written)).transpose()

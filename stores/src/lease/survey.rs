@@ -102,7 +102,11 @@ async fn all(leases: &Leases, timeout: Duration) -> Result<Survey, LeaseError> {
             break;
         }
     }
-    Ok(Survey { elections: found.into_values().collect(), is_cut: params.continue_token.is_some(), notes: Vec::new() })
+    Ok(Survey {
+        elections: found.into_values().collect(),
+        is_cut: params.continue_token.is_some(),
+        ..Survey::default()
+    })
 }
 
 fn without_objects(name: ElectionName, lease: &str) -> ElectionState {

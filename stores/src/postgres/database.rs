@@ -33,6 +33,8 @@ pub(super) struct Known {
     pub(super) lacks_table: bool,
     /// While the table is missing: how many tables the other schemas have, and since when.
     pub(super) others_seen: Option<(usize, Instant)>,
+    /// What a reader has found wrong with the table. It reports this in its result and not in the log.
+    pub(super) warnings: Vec<String>,
     /// Commits can wait for a replica server.
     pub(super) has_synchronous_names: bool,
 }

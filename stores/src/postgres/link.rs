@@ -231,6 +231,10 @@ impl Link {
 
     /// Each table has its own leader, so the log names the table.
     fn log_change(&self, state: &mut State, primary: &Primary) {
+        if self.database.is_only_read && self.purpose == LinkUse::Election {
+            self.database.known().warnings.clone_from(&primary.table.warnings);
+            return;
+        }
         let (host, name) = (primary.host, &primary.table.name);
         let hosts = &self.database.settings.hosts;
         let (table, purpose) = (printable(name), <&str>::from(self.purpose));

@@ -18,6 +18,10 @@ use crate::records::Version;
 
 /// Only the rows of named locks have something after the election's name.
 const NO_PART: &str = "";
+/// A standby's write keeps the version of the holder's last renewal, because only a version has the server's time.
+const RENEWED_VERSION: &str =
+    "CASE WHEN r.job = '' AND r.holder IS NOT NULL AND r.record->'renewed_at' = $6::jsonb->'renewed_at'
+  THEN jsonb_build_object('renewed_version', coalesce(r.record->'renewed_version', to_jsonb(r.version))) ELSE '{}' END";
 
 #[derive(Deserialize)]
 pub(super) struct Row {
@@ -43,7 +47,8 @@ impl Row {
 
     /// How long before the read the row was last renewed, at least. A version contains the server's clock.
     pub(super) fn unrenewed_for(&self) -> Option<Duration> {
-        let renewed_at = self.version & ((1 << Server::CLOCK_BITS) - 1);
+        let renewed_at =
+            self.record["renewed_version"].as_i64().unwrap_or(self.version) & ((1 << Server::CLOCK_BITS) - 1);
         Some(Duration::from_millis((self.read_at? - renewed_at).try_into().unwrap_or(0)))
     }
 
@@ -125,7 +130,7 @@ impl Rows {
         let next = format!("greatest({NEXT_VERSION}, $11::bigint + 1)");
         let update = format!(
             "UPDATE {TABLE} r SET version = {next}, timeline = s.timeline, server_started = s.started,
-               record = $6::jsonb, holder = $9, epoch = coalesce($10::bigint, r.epoch),
+               record = $6::jsonb || {RENEWED_VERSION}, holder = $9, epoch = coalesce($10::bigint, r.epoch),
                term = CASE WHEN $11 IS NOT NULL AND $12::boolean THEN {next} ELSE coalesce($11::bigint, r.term) END
              FROM s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $7 AND r.version = $8::bigint {RETURNING}"
         );

@@ -63,7 +63,8 @@ async fn survey(rows: &Rows, scope: SurveyScope, timeout: Duration) -> Result<Su
         }
     };
     let elections = rows.chunk_by(|one, next| (&one.namespace, &one.election) == (&next.namespace, &next.election));
-    let mut survey = Survey { elections: elections.map(election).collect(), ..Survey::default() };
+    let warnings = database.known().warnings.clone();
+    let mut survey = Survey { warnings, elections: elections.map(election).collect(), ..Survey::default() };
     if rows.len() > ROWS_MAX {
         // The last election may have more rows.
         survey.elections.pop();

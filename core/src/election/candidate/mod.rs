@@ -17,7 +17,7 @@ use super::notice::Notice;
 use super::outbox::Outbox;
 use super::reason::Reason;
 use super::settings::{Memory, Settings};
-use super::view::{StoreContact, View};
+use super::view::{RecordWait, StoreContact, View};
 use crate::random::Random;
 use crate::time::{ClockReading, Instant};
 
@@ -119,6 +119,15 @@ impl Candidate {
     #[must_use]
     pub const fn view(&self) -> &View {
         &self.view
+    }
+
+    /// `None` if the lock is free, is this candidate's own, or is in etcd.
+    #[must_use]
+    pub fn record_wait(&self) -> Option<RecordWait> {
+        match &self.lock {
+            Lock::Etcd(_) => None,
+            Lock::Record(lock) => lock.wait(),
+        }
     }
 
     /// Every input ends with a turn. A turn decides by the current state and not by the last event, so a lost event

@@ -135,6 +135,8 @@ pub struct CandidateRecord {
     pub readiness: Readiness,
     /// It is a standby, has a worker, and can take over from a leader that has none.
     pub has_worker: bool,
+    /// Its `--keepalive-interval`, if that is longer than the default. The election does not read it.
+    pub keepalive_interval: Option<Duration>,
     /// The address of its leader port.
     pub address: Option<Address>,
     /// Its heartbeat port, if it holds the lock and wants a deputy.
@@ -159,6 +161,7 @@ impl CandidateRecord {
             priority: Priority(0),
             readiness: Readiness::Unknown,
             has_worker: false,
+            keepalive_interval: None,
             address: None,
             peer: None,
             deputy: None,

@@ -138,15 +138,7 @@ impl ObservedLine {
 
     pub(super) fn on_read(&mut self, oldest: &[CandidateKey], total: u64) {
         self.oldest_key = oldest.first().map(|first| (first.identity.clone(), first.create_revision));
-        let view = |key: &CandidateKey| CandidateView {
-            leading_since: key.record.as_ref().and_then(|record| record.leading_since),
-            identity: key.owner().clone(),
-            priority: key.priority(),
-            readiness: key.readiness(),
-            has_worker: key.has_worker(),
-            record: key.record.clone(),
-        };
-        self.candidates = oldest.iter().map(view).collect();
+        self.candidates = oldest.iter().map(CandidateView::of_key).collect();
         self.total = total;
     }
 

@@ -207,6 +207,7 @@ impl EtcdLock {
             priority: self.settings.priority,
             readiness: self.link.directive.readiness,
             has_worker: self.link.directive.has_worker && leading_since.is_none(),
+            keepalive_interval: self.settings.timings.slow_keepalive_interval(),
             address: self.settings.address.clone(),
             peer: self.settings.peer().filter(|_| leading_since.is_some()).cloned(),
             deputy: None,

@@ -147,6 +147,8 @@ pub struct NotedTerm {
     pub readiness: Readiness,
     /// Its leader keeps what the standbys say about their workers. An older version drops that, and this mark.
     pub knows_workers: bool,
+    /// Its `--keepalive-interval`, if that is longer than the default. The election does not read it.
+    pub keepalive_interval: Option<Duration>,
     /// The address of its leader port.
     pub address: Option<Address>,
     /// Its heartbeat port, if it wants a deputy.
@@ -169,6 +171,7 @@ impl NotedTerm {
             priority: None,
             readiness: Readiness::Unknown,
             knows_workers: false,
+            keepalive_interval: None,
             address: None,
             peer: None,
             deputy: None,
@@ -235,6 +238,12 @@ impl SharedRecord {
     #[must_use]
     pub fn duration(&self) -> Option<Duration> {
         self.spec.duration.max(self.term().and_then(|term| term.lease))
+    }
+
+    /// The longest lease that the record has named lately. Candidates wait at least this long if the record is old.
+    #[must_use]
+    pub fn longest_lease(&self) -> Option<Duration> {
+        self.duration().max(self.note.lease_change.map(|change| change.longest))
     }
 
     /// The term that its holder leads, if that is a Bellwether sidecar.

@@ -63,6 +63,7 @@ impl RecordLock {
             priority: Some(self.settings.priority),
             readiness: self.link.directive.readiness,
             knows_workers: true,
+            keepalive_interval: self.settings.timings.slow_keepalive_interval(),
             address: self.settings.address.clone(),
             peer: self.settings.peer().cloned(),
             ..NotedTerm::new(self.me.clone(), self.settings.epoch, token)
@@ -93,6 +94,7 @@ impl RecordLock {
             // A standby of an older version drops these.
             (term.priority, term.address) = (Some(self.settings.priority), self.settings.address.clone());
             (term.readiness, term.knows_workers) = (self.link.directive.readiness, true);
+            term.keepalive_interval = self.settings.timings.slow_keepalive_interval();
             (term.acquired, term.lease) = (write.spec.acquired, write.spec.duration);
         } else if let Some(won) = self.hold.claim() {
             // Somebody has removed it. Without it, an emptied holder would count as a release.

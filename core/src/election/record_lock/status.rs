@@ -3,7 +3,7 @@
 use super::RecordLock;
 use crate::election::not_leading::NotLeading;
 use crate::election::record::SharedRecord;
-use crate::election::view::{CandidateView, KnownLeader, StoreContact};
+use crate::election::view::{CandidateView, KnownLeader, RecordWait, StoreContact};
 use crate::ids::{Address, Revision, Term};
 use crate::time::{ClockReading, Instant};
 
@@ -80,6 +80,13 @@ impl RecordLock {
         }
     }
 
+    pub(in crate::election) fn wait(&self) -> Option<RecordWait> {
+        let is_old = self.observed.is_old();
+        let ends =
+            self.observed.free_from().filter(|_| !self.is_held() && (is_old || self.observed.holder().is_some()))?;
+        Some(RecordWait { unchanged_since: self.observed.since(), ends, is_old })
+    }
+
     /// Why the lock is not free, although no leader is known.
     fn why_waiting(&self, now: ClockReading) -> Option<NotLeading> {
         if self.observed.is_old() && now.boot < self.observed.free_from()? {
@@ -103,24 +110,6 @@ impl RecordLock {
 
     /// The leader, if it is a Bellwether sidecar, and the listed standbys. The record names no other candidates.
     pub(in crate::election) fn candidates(&self) -> Vec<CandidateView> {
-        let Some(record) = self.observed.record() else { return Vec::new() };
-        let leader = record.term().filter(|_| !self.observed.is_old());
-        let leader = leader.map(|term| CandidateView {
-            identity: term.holder.identity(),
-            priority: term.priority.unwrap_or_default(),
-            readiness: term.readiness,
-            has_worker: false,
-            leading_since: record.spec.acquired,
-            record: None,
-        });
-        let standbys = record.note.standbys.iter().map(|standby| CandidateView {
-            identity: standby.identity.clone(),
-            priority: standby.priority,
-            readiness: standby.readiness,
-            has_worker: standby.has_worker,
-            leading_since: None,
-            record: None,
-        });
-        leader.into_iter().chain(standbys).collect()
+        self.observed.record().map_or_else(Vec::new, |record| CandidateView::in_record(record, !self.observed.is_old()))
     }
 }

@@ -102,7 +102,7 @@ pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response<B
     let jobs = shared.jobs.list().await.map_err(fault)?;
     let now = shared.now().wall;
     shared.metrics.update_jobs(&jobs, now);
-    let jobs = jobs.iter().map(|(job, record)| RunJson::of(job, record, record.trouble_at(now))).collect();
+    let jobs = jobs.iter().map(|(job, record)| RunJson::listed(job, record, now)).collect();
     Ok(json(StatusCode::OK, &JobsBody { jobs }))
 }
 

@@ -188,8 +188,7 @@ impl ObservedRecord {
 
     /// How long an old record counts as held, from the first answer of its new server or from its restore.
     pub fn wait_for_old_record(&self) -> Duration {
-        let named = self.record.iter().flat_map(|it| [it.duration(), it.note.lease_change.map(|it| it.longest)]);
-        named.flatten().fold(self.ttl, Duration::max).min(LEASE_TTL_MAX)
+        self.record.iter().filter_map(SharedRecord::longest_lease).fold(self.ttl, Duration::max).min(LEASE_TTL_MAX)
     }
 
     /// When the last answer of the holder expires, if its process has ended.
