@@ -38,7 +38,7 @@ fn starters_that_race_through_a_pooler_create_the_schema_and_status_does_not() -
     let mut status = bellwether();
     status.args(["status", "--election", "test", "--timeout", "1m", "--postgres-url", &url]);
     let status = status.env("PGPASSWORD", PASSWORD).output()?;
-    assert!(String::from_utf8_lossy(&status.stdout).contains("is missing"), "{status:?}");
+    assert!(String::from_utf8_lossy(&status.stdout).contains("has no entry"), "{status:?}");
     assert!(String::from_utf8_lossy(&status.stdout).contains("the schema in the URL has no table"), "{status:?}");
     assert_eq!(server.sql(HAS_SCHEMA)?, "f");
 

@@ -172,7 +172,7 @@ fn status_creates_no_table_and_asks_only_for_the_right_to_read() -> Result<()> {
         let ended = bellwether().args(flags).env("PGPASSWORD", PASSWORD).output()?;
         Ok((ended.status.code(), String::from_utf8([ended.stdout, ended.stderr].concat())?))
     };
-    assert!(status(&server.url())?.1.contains("is missing") && server.sql(SCHEMAS)?.is_empty());
+    assert!(status(&server.url())?.1.contains("has no entry") && server.sql(SCHEMAS)?.is_empty());
     let _leader = leading(sidecar("test", &server.url()).with(&["--lease-ttl", "1h"]))?;
     server.sql(
         "ALTER ROLE monitor SET default_transaction_read_only = on; ALTER TABLE bellwether ENABLE ROW LEVEL SECURITY",

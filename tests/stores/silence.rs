@@ -1,5 +1,5 @@
-//! `bellwether status` and a standby's log when nobody renews the lock. A holder is silent only after 21 s, so these tests
-//! mostly sleep.
+//! `bellwether status` and a standby's log when nobody renews the lock. A holder with a long lease is silent only after
+//! 21 s, so these tests mostly sleep.
 
 use std::time::Duration;
 
@@ -25,9 +25,8 @@ fn with_long_lease(store: &LockStore, name: &str) -> Result<SidecarOptions> {
 
 async fn only_a_holder_that_has_stopped_renewing_is_silent(lock: Lock) -> Result<()> {
     let store = LockStore::start(lock, EtcdOptions::fast()).await?;
-    // All users of a folder have the same clock.
     let clock = WallClock::new()?;
-    clock.set_ahead_by(if lock == Lock::File { 0 } else { -7_200_000 })?;
+    clock.set_ahead_by(-7_200_000)?;
     let slow = with_long_lease(&store, "slow")?.with(&["--keepalive-interval", "10m"]);
     let _healthy = Sidecar::start_leader(&clock.give_to(SidecarOptions { election: "slow".into(), ..slow }))?;
     let (mut leader, term) = Sidecar::start_leader(&with_long_lease(&store, "one")?)?;
@@ -80,6 +79,19 @@ async fn the_wait_after_a_restart_of_postgres_is_explained() -> Result<()> {
     Ok(())
 }
 
+/// A folder has no deputy, and frees the lock of a process that has ended. An observer does not take the lock over.
+#[test]
+fn a_frozen_holder_of_a_file_is_silent() -> Result<()> {
+    let store = LockStore::file()?;
+    let (mut leader, _) = Sidecar::start_leader(&store.sidecar(PROGRAM, "one").with(&["--lease-ttl", "3s"]))?;
+    leader.freeze()?;
+    WAIT.until("the silence", || Ok(table(&store, &["--election", "test"])?.1.contains("one (silent)")))?;
+    let observer = Sidecar::start_in_line(&store.sidecar(PROGRAM, "two").with(&["--never-lead"]))?;
+    let (code, said) = table_of(&observer, &["--require-leader"])?;
+    assert!(code == 1 && said.contains("one (silent)"), "{said}");
+    Ok(())
+}
+
 mod slow {
     use super::{Lock, Result, only_a_holder_that_has_stopped_renewing_is_silent as check};
 
@@ -96,10 +108,5 @@ mod slow {
     #[tokio::test]
     async fn a_silent_holder_is_reported_in_postgres() -> Result<()> {
         check(Lock::Postgres).await
-    }
-
-    #[tokio::test]
-    async fn a_silent_holder_is_reported_in_a_file() -> Result<()> {
-        check(Lock::File).await
     }
 }
