@@ -149,7 +149,7 @@ fn client_commands_understand_the_real_sidecar() -> Result<()> {
     let api = sidecar.http().to_string();
     let CommandOutput { code, out, .. } = say(&["status", "--api", &api]);
     assert_eq!(code, Some(0), "{out}");
-    assert!(out.contains("/test\nLeader    none\n"), "{out}");
+    assert!(out.contains("/test\nLeader    unknown\n"), "{out}");
     let CommandOutput { code, out, .. } = say(&["probe", "leader", "--api", &api]);
     assert_eq!(code, Some(1), "{out}");
     assert!(out.starts_with("no: web-0 does not lead ") && out.ends_with(", and knows no leader\n"), "{out}");

@@ -147,7 +147,7 @@ spec:
 - name: managed{{ $when }}
   expression: >-
     [[0, 0]] + ({{ $object }} == null ? [] : dyn({{ $object }}.metadata).?managedFields.orValue([])).map(entry,
-    [entry.?manager.orValue('') == 'bellwether' ? 1 : 0, 150 + size(entry.?apiVersion.orValue('')) + [entry.?fieldsV1.orValue({})].map(top,
+    [entry.?manager.orValue('') in ['bellwether', 'bellwether-standby'] ? 1 : 0, 150 + size(entry.?apiVersion.orValue('')) + [entry.?fieldsV1.orValue({})].map(top,
     top.map(a, 6 + size(a) + top[a].map(b, 6 + size(b) + top[a][b].map(c, 6 + size(c) + size(top[a][b][c]) * 10000).sum()).sum()).sum())[0]])
 - name: foreignManaged{{ $when }}
   expression: "variables.managed{{ $when }}.map(entry, entry[0] == 1 ? 0 : entry[1]).sum()"
