@@ -8,6 +8,7 @@ use super::notice::Notice;
 use super::term_end::{Leaderless, TermEnd};
 use super::view::{KnownLeader, RECENT_TERMS_MAX, RecentTerm};
 use crate::time::Instant;
+use crate::timings::default_keepalive_interval;
 
 /// The driver gives the candidate a turn every second. After a longer pause, the process must have been frozen.
 const TURN_PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -22,7 +23,7 @@ const PORT_FAILURE_TIME_MIN: Duration = Duration::from_millis(1500);
 
 /// The shortest silence of a holder after which `bellwether force-release` releases a lock with this lease.
 pub(super) fn forced_silence_min(lease: Duration, has_peer: bool) -> Duration {
-    if has_peer { (lease / 2).min(Duration::from_secs(15)) } else { lease / 2 }
+    default_keepalive_interval(lease, has_peer) * 3 / 2
 }
 
 /// What a lock has found out about the end of a term.
