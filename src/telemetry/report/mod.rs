@@ -207,11 +207,7 @@ impl Reporter {
             Notice::LockKeyDeleted { wait } => lock_key_deleted(*wait),
             Notice::OwnKeyDeleted { wait } => own_key_deleted(*wait),
             Notice::Superseded => superseded(),
-            Notice::Released { confirmed: true } => info!("released the lock; another candidate can claim it now"),
-            Notice::Released { confirmed: false } => {
-                // An inherited lease can be longer than this process's.
-                warn!("could not release the lock; it may stay held until its lease ends");
-            }
+            Notice::Released { confirmed } => released(*confirmed),
         }
     }
 
@@ -367,6 +363,15 @@ fn own_key_deleted(wait: Duration) {
         "somebody has deleted this candidate's key in etcd, and maybe the lock key of a leader that still acts; not \
          claiming the lock for up to {wait:?}"
     );
+}
+
+fn released(is_confirmed: bool) {
+    if is_confirmed {
+        info!("released the lock; another candidate can claim it now");
+    } else {
+        // An inherited lease can be longer than this process's.
+        warn!("could not release the lock; it may stay held until its lease ends");
+    }
 }
 
 fn superseded() {

@@ -22,7 +22,7 @@ fn standby(has_deputy: bool) -> LeaseCandidateTest {
     let mut api = ApiServerModel::new();
     api.rival_writes(RIVAL, T, 1);
     api.edit(|it| {
-        it.note.term = Some(NotedTerm { peer, deputy, ..NotedTerm::new(Holder::new(RIVAL), Epoch(0), Revision(1)) })
+        it.note.term = Some(NotedTerm { peer, deputy, ..NotedTerm::new(Holder::new(RIVAL), Epoch(0), Revision(1)) });
     });
     let mut stage = LeaseCandidateTest::new(api);
     run(&mut stage, 4);
