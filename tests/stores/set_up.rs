@@ -48,6 +48,10 @@ pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
     if lock == Lock::Postgres {
         beside.has("warning", "election", "raised from 30m to 1h")?;
         a_role_that_cannot_write_fails(store)?;
+        let mut command = std::process::Command::new(PROGRAM);
+        command.env_clear().args(["lock", "import", "--election", ELECTION, "--lease-ttl=1m"]).args(store.arguments());
+        assert!(command.args(["--", "/bin/true"]).status()?.success());
+        run(&store.arguments(), &[], 0)?.has("warning", "election", "named locks keep to 15s")?;
     }
     if lock != Lock::File {
         let (arguments, proxy) = store.behind_proxy()?;

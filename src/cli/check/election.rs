@@ -4,11 +4,17 @@ use std::time::Duration;
 
 use crate::election::{LockKind, RecordKind, SharedRecord};
 use crate::input::HumanDuration;
-use crate::stores::contract::{CheckRequest, Findings, LockState, Store, SurveyScope, Topic};
+use crate::locks::list_holders;
+use crate::stores::contract::{CheckRequest, ClaimsUser, Findings, LockState, Store, SurveyScope, Topic};
 
 pub(super) async fn check(store: &dyn Store, request: &CheckRequest, found: &mut Findings) -> Option<()> {
     let survey = store.surveyor(request.timeout).survey(SurveyScope::Election).await;
     let (mut survey, name) = (found.require(Topic::Election, survey)?, &store.description().election);
+    // The election does not need the named locks, so a user may lack the permission to read them.
+    let holders = list_holders(&*store.claims(ClaimsUser::Reader), None, request.timeout).await;
+    for warning in holders.into_iter().flat_map(|holders| holders.warnings) {
+        found.warn(Topic::Election, warning);
+    }
     let Some(election) = survey.elections.pop().filter(|election| !election.is_missing()) else {
         let why = "which is normal until a sidecar with a healthy application has joined it";
         let fix = "otherwise compare --election and --namespace with bellwether status --all";
