@@ -65,10 +65,8 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
     let heartbeat = heartbeat_port.zip(key).zip(metrics.heartbeat_refusals());
     let (commander, commands) = mpsc::channel(COMMANDS_MAX);
-    let (info, jobs) = (
-        SidecarInfo::of(me, &config.http, config.compat, config.is_copy()),
-        Jobs::of_sidecar(&*me.store, &me.identity),
-    );
+    let info = SidecarInfo::of(me, &config.http, config.compat, config.is_copy());
+    let jobs = Jobs::of_sidecar(&*me.store, &me.identity);
     let locks = SidecarLocks::start(me, random()?, Arc::clone(&metrics));
     locks.client.set_health(config.app_health.is_none());
     let reader = StoreReader::new(Arc::clone(&me.store), me.timings);

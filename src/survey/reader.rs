@@ -12,7 +12,7 @@ use super::wait::LockWait;
 use crate::clock;
 use crate::election::RecordWait;
 use crate::input::HumanDuration;
-use crate::stores::contract::{LockHolder, LockState, Store, StoreError, Survey, SurveyScope, Surveyor};
+use crate::stores::contract::{LockHolder, LockState, Store, StoreError, Survey, Surveyor};
 use crate::timings::Timings;
 
 /// For each server. It leaves `bellwether status` time for a second server.
@@ -86,7 +86,7 @@ impl StoreReader {
     async fn survey(&self) -> Result<Survey, StoreError> {
         let mut kept = self.surveyor.lock().await;
         self.used.notify_one();
-        kept.get_or_insert_with(|| self.store.surveyor(SERVER_TIMEOUT)).survey(SurveyScope::Election).await
+        kept.get_or_insert_with(|| self.store.surveyor(SERVER_TIMEOUT)).survey_lock().await
     }
 
     /// Closes the connection whenever it has become idle. It never returns.

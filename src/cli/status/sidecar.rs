@@ -196,7 +196,6 @@ struct SidecarEndpoint {
 }
 
 fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
-    let mut notes = Vec::new();
     // A sidecar reads the list of candidates only now and then, but always knows its own state.
     let gated = [
         NotLeading::NeverLeads,
@@ -213,18 +212,7 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         Some(why) if gated.contains(&why) => ListState::Without(&body.identity),
         Some(_) | None => ListState::Current,
     };
-    if line == ListState::Past {
-        let store = match (&body.etcd, &body.lock) {
-            (Some(_), _) => "etcd",
-            (None, Some(_)) => "the store of the lock",
-            (None, None) => "the API server",
-        };
-        notes.push(format!("this sidecar gets no usable answer from {store}: this status is from its last contact"));
-    }
-    if body.name == body.identity && body.worker.as_ref().is_some_and(|it| !["present", "returned"].contains(&&**it)) {
-        notes.push("nobody does the leader's work: the last worker has ended; see the application's log".to_owned());
-    }
-    notes.extend(body.endpoints.iter().filter_map(endpoint_note));
+    let notes = notes(&body, line);
     let since = body.leading_since();
     let leader = (!body.name.is_empty()).then_some(body.name);
     let queue = body.candidates.into_iter().map(|candidate| RegisteredCandidate {
@@ -276,6 +264,23 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         locks_are_cut: false,
         shards: Vec::new(),
     }
+}
+
+fn notes(body: &SidecarStatus, line: ListState<'_>) -> Vec<String> {
+    let mut notes = Vec::new();
+    if line == ListState::Past {
+        let store = match (&body.etcd, &body.lock) {
+            (Some(_), _) => "etcd",
+            (None, Some(_)) => "the store of the lock",
+            (None, None) => "the API server",
+        };
+        notes.push(format!("this sidecar gets no usable answer from {store}: this status is from its last contact"));
+    }
+    if body.name == body.identity && body.worker.as_ref().is_some_and(|it| !["present", "returned"].contains(&&**it)) {
+        notes.push("nobody does the leader's work: the last worker has ended; see the application's log".to_owned());
+    }
+    notes.extend(body.endpoints.iter().filter_map(endpoint_note));
+    notes
 }
 
 /// The problem of an endpoint, if it has one.

@@ -14,6 +14,11 @@ pub const ELECTIONS_LISTED_MAX: usize = 1000;
 pub trait Surveyor: Send {
     /// Reads elections, and changes nothing: it creates no table and no folder.
     fn survey(&mut self, scope: SurveyScope) -> StoreCall<'_, Survey>;
+
+    /// Reads the election of the store's settings, but leaves out its records if they need other permissions.
+    fn survey_lock(&mut self) -> StoreCall<'_, Survey> {
+        self.survey(SurveyScope::Election)
+    }
 }
 
 /// Which elections to read.

@@ -235,9 +235,9 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
     let candidates = candidates.into_iter().filter(|key| as_job(key).is_none());
     let candidates = candidates.map(|key| CandidateKey { identity: key.owner().clone(), ..key }).collect();
     Ok(ElectionSnapshot {
-        holder_key,
         lock_key,
         lock,
+        holder_key,
         candidates,
         candidates_total,
         revision,

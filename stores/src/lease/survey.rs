@@ -39,6 +39,13 @@ impl Surveyor for LeaseSurveyor {
     fn survey(&mut self, scope: SurveyScope) -> StoreCall<'_, Survey> {
         Box::pin(survey(&self.leases, scope, self.timeout))
     }
+
+    /// Most sidecars may not list the Leases of jobs, and the API server records each refusal.
+    fn survey_lock(&mut self) -> StoreCall<'_, Survey> {
+        Box::pin(async {
+            Ok(Survey { elections: vec![only_lock(&self.leases, self.timeout).await?], ..Survey::default() })
+        })
+    }
 }
 
 async fn survey(leases: &Leases, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
@@ -60,11 +67,16 @@ async fn survey(leases: &Leases, scope: SurveyScope, timeout: Duration) -> Resul
     })
 }
 
-async fn one(leases: &Leases, timeout: Duration) -> Result<Survey, LeaseError> {
+async fn only_lock(leases: &Leases, timeout: Duration) -> Result<ElectionState, LeaseError> {
     let found = leases.within(timeout, leases.list_lock()).await?;
     let now = leases.server_clock().await?.at_last_answer();
     let mut election = without_objects(leases.config.election.clone(), &leases.config.name);
     election.lock = found.items.first().map_or(Ok(LockState::Missing), |object| lock_in(object, now));
+    Ok(election)
+}
+
+async fn one(leases: &Leases, timeout: Duration) -> Result<Survey, LeaseError> {
+    let mut election = only_lock(leases, timeout).await?;
     let of_jobs = leases.for_user(LeaseUser::Jobs);
     election.records = of_jobs.within(timeout, records::list(&of_jobs)).await.map_err(StoreError::from);
     Ok(Survey { elections: vec![election], ..Survey::default() })
