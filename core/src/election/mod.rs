@@ -7,6 +7,7 @@ mod effect;
 pub mod etcd;
 mod etcd_lock;
 mod event;
+mod force_release;
 mod heartbeat;
 mod leadership;
 mod lock;
@@ -28,6 +29,7 @@ pub use deputy::{CALLERS_MAX, PING_INTERVAL};
 pub use effect::{Effect, Publication, Role};
 pub use etcd_lock::{Rank, drop_second_keys, order_of_claims};
 pub use event::{AppHealth, Event, LockCheck, PodCondition};
+pub use force_release::{BlockingLock, ForcedWrite, RenewalWatch, WatchVerdict};
 pub use heartbeat::{
     Dismissal, Fitness, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, NamedDeputy, Offer, Peer, Ping, StandbyMessage,
 };

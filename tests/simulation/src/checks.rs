@@ -33,6 +33,8 @@ pub enum Check {
     SilentLeader,
     /// Only the former leader is left.
     FormerLeaderAlone,
+    /// An operator releases the lock after all replicas were lost.
+    ForcedRelease,
 }
 
 impl Check {

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use super::shared::{RecordSpec, SharedRecord};
+use crate::time::WallTime;
+
 /// What a store does beyond reading, creating and replacing a record. A new store chooses one of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordKind {
@@ -26,10 +29,11 @@ impl RecordKind {
         if self.is_lease() { Duration::from_secs(1) } else { Duration::from_micros(1) }
     }
 
-    /// The duration that a release writes. client-go writes one second. Elsewhere the holder's duration stays, because
-    /// candidates wait for it after a change of server.
-    pub(in crate::election) const fn released_duration(self, held: Option<Duration>) -> Option<Duration> {
-        if self.is_lease() { Some(Duration::from_secs(1)) } else { held }
+    /// The spec that a release writes. client-go writes a duration of one second. Elsewhere the holder's duration stays,
+    /// because candidates wait for it after a change of server.
+    pub(in crate::election) fn released(self, record: &SharedRecord, at: WallTime) -> RecordSpec {
+        let duration = if self.is_lease() { Some(Duration::from_secs(1)) } else { record.duration() };
+        RecordSpec { holder: None, duration, acquired: Some(at), renewed: Some(at), ..record.spec.clone() }
     }
 
     /// If no standby is listed, each candidate waits for a random time between these two before it claims, so that not

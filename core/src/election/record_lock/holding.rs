@@ -106,10 +106,7 @@ impl RecordLock {
     }
 
     pub(super) fn write_release(&mut self, now: ClockReading, record: &SharedRecord) {
-        let timestamp = Some(self.writes.next_timestamp(now.wall, self.kind.timestamp_step()));
-        let duration = self.kind.released_duration(record.duration());
-        let spec =
-            RecordSpec { holder: None, duration, acquired: timestamp, renewed: timestamp, ..record.spec.clone() };
+        let spec = self.kind.released(record, self.writes.next_timestamp(now.wall, self.kind.timestamp_step()));
         self.hold.on_release_sent(self.observed.server());
         let mut note = RecordNote { successor: self.successor_to_write(), ..record.note.clone() };
         if let Some(term) = note.term.as_mut().filter(|term| term.holder == self.me) {

@@ -1,5 +1,7 @@
 //! The true state of the cluster, which no client sees. The judge needs it.
 
+use std::time::Duration;
+
 use bellwether_core::election::etcd::{CandidateKey, LockKey, Vetoes};
 use bellwether_core::ids::{Identity, LeaseId, RaftTerm, Revision};
 use bellwether_core::model::ClaimStore;
@@ -60,6 +62,13 @@ impl ModelledCluster {
     #[must_use]
     pub fn has_lease(&self, lease: LeaseId) -> bool {
         self.truth.leases.contains_key(&lease)
+    }
+
+    /// The remaining TTL of a lease as etcd's leader reports it, in whole seconds.
+    #[must_use]
+    pub fn remaining_ttl(&self, now: u64, lease: LeaseId) -> Option<Duration> {
+        let expires = self.members[self.leader()?].lessor.expiry_of(lease)?;
+        Some(Duration::from_secs(Duration::from_nanos(expires.saturating_sub(now)).as_secs()))
     }
 
     /// The store's revision as the majority has it.

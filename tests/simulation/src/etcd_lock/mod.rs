@@ -22,7 +22,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_core::election::etcd::{EtcdKeys, LockKey};
-use bellwether_core::election::{Effect, Event, LockKind, NamedDeputy, Notice, Reason, Settings};
+use bellwether_core::election::{
+    BlockingLock, Effect, Event, ForcedWrite, LockKind, NamedDeputy, Notice, Reason, Settings,
+};
 use bellwether_core::ids::OpId;
 use bellwether_core::timings::Timings;
 
@@ -205,6 +207,16 @@ impl Store for Etcd {
 
     fn named_deputy(&self) -> Option<&NamedDeputy> {
         self.cluster.candidate(&self.cluster.lock()?.holder)?.deputy()
+    }
+
+    fn blocking_lock(&self, now: u64) -> Option<BlockingLock> {
+        let lock = self.cluster.lock()?;
+        BlockingLock::of_keys(lock, self.cluster.candidate(&lock.holder), self.cluster.remaining_ttl(now, lock.lease?)?)
+    }
+
+    fn force(world: &mut EtcdWorld, write: ForcedWrite) {
+        let ForcedWrite::Etcd(call) = write else { unreachable!("the lock is in etcd") };
+        world.operator_calls(*call);
     }
 
     fn strike_store(world: &mut EtcdWorld, node: usize, fault: StoreFault) {

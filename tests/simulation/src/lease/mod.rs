@@ -14,8 +14,10 @@ mod wire;
 
 use std::time::Duration;
 
-use bellwether_core::election::{Effect, Event, LockKind, RecordEffect, RecordKind, Settings, SharedRecord};
-use bellwether_core::ids::{Revision, WatchId};
+use bellwether_core::election::{
+    BlockingLock, Effect, Event, ForcedWrite, LockKind, RecordCall, RecordEffect, RecordKind, Settings, SharedRecord,
+};
+use bellwether_core::ids::{Revision, Server, WatchId};
 use bellwether_core::model::LeaseStore;
 use bellwether_core::timings::Timings;
 
@@ -176,6 +178,17 @@ impl Store for Kubernetes {
 
     fn shared_record(&self) -> Option<&SharedRecord> {
         self.record()
+    }
+
+    fn blocking_lock(&self, _now: u64) -> Option<BlockingLock> {
+        BlockingLock::of_record(self.data.object()?, Server::ONLY, RecordKind::Lease)
+    }
+
+    fn force(world: &mut LeaseWorld, write: ForcedWrite) {
+        let ForcedWrite::Record(write) = write else { unreachable!("the lock is a record") };
+        world.store.data.call(&RecordCall::Write(write)).expect("it replaces the current version");
+        world.store.sidecars.judge.spec_changed(world.now, &world.nodes);
+        world.tell_of_change();
     }
 
     fn strike_store(world: &mut LeaseWorld, node: usize, fault: StoreFault) {

@@ -15,7 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Effect, Event, LockKind, RecordEffect, RecordEvent, RecordKind, Settings, SharedRecord,
+    BlockingLock, Effect, Event, ForcedWrite, LockKind, RecordCall, RecordEffect, RecordEvent, RecordKind, Settings,
+    SharedRecord,
 };
 use bellwether_core::ids::{OpId, Revision, Server, WatchId};
 use bellwether_core::model::RowStore;
@@ -178,6 +179,18 @@ impl Store for Rows {
 
     fn shared_record(&self) -> Option<&SharedRecord> {
         self.record()
+    }
+
+    fn blocking_lock(&self, _now: u64) -> Option<BlockingLock> {
+        BlockingLock::of_record(self.data.record()?, self.data.server(), self.kind)
+    }
+
+    fn force(world: &mut RowWorld, write: ForcedWrite) {
+        let ForcedWrite::Record(write) = write else { unreachable!("the lock is a record") };
+        let clock = world.store.replication.clock(world.now);
+        world.store.data.call(&RecordCall::Write(write), clock).expect("it replaces the current version");
+        world.store.sidecars.judge.spec_changed(world.now, &world.nodes);
+        world.notify_listeners();
     }
 
     fn strike_store(world: &mut RowWorld, node: usize, fault: StoreFault) {

@@ -118,6 +118,7 @@ fn is_due(check: Check, lock: Lock, profile: FaultProfile) -> bool {
         | Check::Outage
         | Check::DeadDeputy
         | Check::SilentLeader
-        | Check::FormerLeaderAlone => profile == FaultProfile::Deputies,
+        | Check::FormerLeaderAlone
+        | Check::ForcedRelease => profile == FaultProfile::Deputies,
     }
 }

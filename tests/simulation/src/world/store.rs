@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Effect, Event, NamedDeputy, Notice, Settings, SharedRecord};
+use bellwether_core::election::{
+    BlockingLock, Effect, Event, ForcedWrite, NamedDeputy, Notice, Settings, SharedRecord,
+};
 use bellwether_core::timings::Timings;
 
 use super::World;
@@ -53,6 +55,12 @@ pub(crate) trait Store: Sized {
 
     /// Carries out a fault of the profile `deputies`. `node` is the candidate that it is meant for.
     fn strike_store(world: &mut World<Self>, node: usize, fault: StoreFault);
+
+    /// What `bellwether force-release` reads.
+    fn blocking_lock(&self, now: u64) -> Option<BlockingLock>;
+
+    /// Carries out the write of that command.
+    fn force(world: &mut World<Self>, write: ForcedWrite);
 
     /// Whether programs take part that are not sidecars. They do not wait for a successor.
     fn has_other_programs(&self) -> bool {

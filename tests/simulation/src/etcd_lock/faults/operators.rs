@@ -34,15 +34,8 @@ impl EtcdWorld {
                 self.operates(OperatorAction::PutLock { holder, lease: lock.lease })
             }
             (OperatorFault::PutOverLock { keep_lease: false }, Some(_)) => {
-                let Some(leader) = self.store.cluster.leader() else { return false };
-                let call = Call::Grant { lease: OPERATOR_LEASE, ttl: OPERATOR_LEASE_TTL };
-                self.store.cluster.ask(
-                    self.now,
-                    leader,
-                    OPERATOR_TICKET,
-                    ClientRequest::Call { identity: holder.clone(), queued: None, call },
-                );
-                self.operates(OperatorAction::PutLock { holder, lease: Some(OPERATOR_LEASE) })
+                self.operator_calls(Call::Grant { lease: OPERATOR_LEASE, ttl: OPERATOR_LEASE_TTL })
+                    && self.operates(OperatorAction::PutLock { holder, lease: Some(OPERATOR_LEASE) })
             }
             (OperatorFault::PutWithoutLease { clear_after }, _) => {
                 self.after(nanos(clear_after), EtcdWorldEvent::MemberTurns(MemberTurn::LockIsCleared));
@@ -58,6 +51,14 @@ impl EtcdWorld {
             }
             (OperatorFault::DeleteLock | OperatorFault::RevokeLease | OperatorFault::PutOverLock { .. }, None) => false,
         }
+    }
+
+    /// Returns whether etcd has a leader to send the call to.
+    pub(crate) fn operator_calls(&mut self, call: Call) -> bool {
+        let Some(leader) = self.store.cluster.leader() else { return false };
+        let request = ClientRequest::Call { identity: Identity::new("operator"), queued: None, call };
+        self.store.cluster.ask(self.now, leader, OPERATOR_TICKET, request);
+        true
     }
 
     fn operates(&mut self, operation: OperatorAction) -> bool {

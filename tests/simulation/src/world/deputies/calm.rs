@@ -277,6 +277,9 @@ impl<S: Store> World<S> {
         if heirs.is_empty() {
             return;
         }
+        if self.deputies().random.once_in(4) {
+            return self.play_force_release(leader);
+        }
         let list = self.store.shared_record().map(|record| &record.note.standbys);
         let is_listed =
             |it: &usize| list.is_none_or(|list| list.iter().any(|one| one.identity == self.nodes[*it].identity));
@@ -311,7 +314,7 @@ impl<S: Store> World<S> {
     }
 
     /// A process that has just started may still wait for the key of its predecessor.
-    fn is_ready_to_claim(&self, node: usize) -> bool {
+    pub(super) fn is_ready_to_claim(&self, node: usize) -> bool {
         let reason = self.nodes[node].process.as_ref().and_then(|process| process.published.not_leading.as_ref());
         self.nodes[node].can_lead() && matches!(reason, Some(NotLeading::LockHeld(_)))
     }

@@ -7,6 +7,7 @@ mod calm;
 mod episodes;
 mod event;
 mod faults;
+mod force_release;
 mod rules;
 mod wire;
 

@@ -61,6 +61,22 @@ pub(super) fn a_released_leader_can_lead_again(
     broken("a_released_leader_can_lead_again", format!("{former} has been alone for {most:?}, and {leader:?} leads"))
 }
 
+/// An operator can be wrong about a leader's death.
+pub(super) fn a_live_leader_is_not_released(leader: usize, is_refused: bool) -> InvariantResult {
+    if is_refused {
+        return Ok(());
+    }
+    broken("a_live_leader_is_not_released", format!("force-release has not noticed the renewals of {leader}"))
+}
+
+/// This is the only way out of the wait for a long lease.
+pub(super) fn a_forced_release_ends_the_wait(next: Option<usize>, most: Duration) -> InvariantResult {
+    if next.is_some() {
+        return Ok(());
+    }
+    broken("a_forced_release_ends_the_wait", format!("nobody leads {most:?} after force-release"))
+}
+
 /// A dead standby in the list delays the claim after a release, and keeps a live one from connecting.
 pub(super) fn a_dead_standby_leaves_the_list(dead: usize, is_listed: bool, waited: Duration) -> InvariantResult {
     if !is_listed {
