@@ -178,14 +178,14 @@ impl Appointment {
         }
         let wants_promises =
             matches!(me.activity, Activity::Leading | Activity::Draining | Activity::Holding) && !self.is_over();
-        let Some(caller) = self.caller.filter(|_| wants_promises && self.open.len() < OPEN_PINGS_MAX) else {
+        let Some(caller) = self.caller.filter(|_| wants_promises) else {
             return self.ping_at = None;
         };
-        if self.ping_at.is_none_or(|at| now.boot >= at) {
+        if self.open.len() < OPEN_PINGS_MAX && self.ping_at.is_none_or(|at| now.boot >= at) {
             self.pings_sent += 1;
             let ping = Ping { deputy: self.id, number: self.pings_sent, promise: timings.failover_time };
             self.open.push_back((ping, now));
-            self.ping_at = (self.open.len() < OPEN_PINGS_MAX).then(|| now.boot.after(PING_INTERVAL));
+            self.ping_at = Some(now.boot.after(PING_INTERVAL));
             out.push(Effect::Heartbeat(HeartbeatEffect::Ping(caller, ping)));
         }
     }
@@ -207,7 +207,8 @@ impl Appointment {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         let timeout = self.answer_deadline().filter(|_| !self.is_overdue);
-        [self.ping_at, timeout, self.store_loss.deadline()].into_iter().flatten().min()
+        let ping = self.ping_at.filter(|_| self.open.len() < OPEN_PINGS_MAX);
+        [ping, timeout, self.store_loss.deadline()].into_iter().flatten().min()
     }
 
     /// A promise counts from when its ping was sent, because the deputy cannot have begun to wait earlier.
