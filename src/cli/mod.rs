@@ -19,6 +19,7 @@ mod ask;
 mod check;
 mod exec;
 mod exit;
+mod force_release;
 mod guard;
 mod lock;
 mod once;
@@ -41,7 +42,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use exit::Exit;
 
 use crate::input::{ConfigFault, printable, variable};
-use crate::settings::{CheckFlags, NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
+use crate::settings::{CheckFlags, ForceReleaseFlags, NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
 use crate::signals::block_sigcont;
 use crate::telemetry::outlet::wait_for_readers;
 use exec::ExecFlags;
@@ -95,6 +96,12 @@ enum Command {
     /// Make the leader's sidecar step down, so that another replica takes over (switchover)
     #[command(after_help = resign::AFTER_HELP)]
     Resign(Box<ResignFlags>),
+    /// Release the leader lock of a dead leader, instead of waiting for its lease to expire
+    ///
+    /// You assert that this leader and its work are dead. If the leader is only partitioned or paused, two leaders will
+    /// act at once (split brain). The command first watches the lock, and refuses if the leader shows a sign of life.
+    #[command(after_help = force_release::AFTER_HELP)]
+    ForceRelease(Box<ForceReleaseFlags>),
     /// Check whether a sidecar is alive, ready or the leader; the exit code gives the result
     #[command(after_help = probe::AFTER_HELP)]
     Probe(Box<ProbeFlags>),
@@ -149,6 +156,7 @@ fn run_subcommand(arguments: &[OsString]) -> Exit {
         Command::Check(flags) => ("check", in_runtime(check::run(&flags, &matches))),
         Command::Status(flags) => ("status", in_runtime(status::run(&flags))),
         Command::Resign(flags) => ("resign", in_runtime(resign::run(&flags))),
+        Command::ForceRelease(flags) => ("force-release", in_runtime(force_release::run(&flags))),
         Command::Probe(flags) => ("probe", in_runtime(probe::run(&flags))),
     };
     if has_log && outcome.is_err() {
@@ -246,8 +254,20 @@ mod tests {
             for flag in subcommand.get_arguments().filter(|flag| !flag.is_positional()) {
                 let long = format!("--{}", flag.get_long().expect("every flag has a long name"));
                 // These flags are for one call. They have no variable, because a variable would apply to every call.
-                if ["--help", "--version", "--quiet", "--forget", "--again", "--all", "--watch", "--to", "--if-leader"]
-                    .contains(&long.as_str())
+                if [
+                    "--help",
+                    "--version",
+                    "--quiet",
+                    "--forget",
+                    "--again",
+                    "--all",
+                    "--watch",
+                    "--to",
+                    "--if-leader",
+                    "--leader",
+                    "--yes",
+                ]
+                .contains(&long.as_str())
                 {
                     continue;
                 }

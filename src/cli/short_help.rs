@@ -65,6 +65,9 @@ const STATUS: &[Line] = &[
     ("require_leader", "Exit with 1 if there is no leader"),
 ];
 
+const FORCE_RELEASE: &[Line] =
+    &[("leader", "The identity of the dead leader"), ("yes", "Assert that the leader and its work are dead")];
+
 const SIDECAR: &[Line] = &[("api", "The sidecar's address, used unless you specify a store")];
 
 /// The short help, if these arguments ask for help with `-h` and their subcommand has one. The whole help of the other
@@ -79,6 +82,7 @@ pub(super) fn if_asked(arguments: &[OsString]) -> Option<String> {
         "lock" => [LOCK, SIDECAR, ELECTION],
         "check" => [CHECK, ELECTION, CANDIDATE],
         "status" => [STATUS, SIDECAR, ELECTION],
+        "force-release" => [FORCE_RELEASE, ELECTION, &[]],
         _ => return None,
     };
     Some(render(super::command().find_subcommand(name)?, &lines.concat()))

@@ -26,7 +26,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// less often, and a standby would be missing for minutes after a cut has healed.
 const UNACKNOWLEDGED_MILLIS_MAX: u32 = 10_000;
 /// A standby repeats its offer every 5 s, and one receipt may be late. The kernel of a frozen leader sends none.
-const RECEIPT_TIMEOUT: Duration = Duration::from_secs(12);
+pub(super) const RECEIPT_TIMEOUT: Duration = Duration::from_secs(12);
 /// Four pings a second are usual. Each message costs the election a turn, so a peer must not send many more.
 const FRAMES_PER_SECOND_MAX: u64 = 40;
 

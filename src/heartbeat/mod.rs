@@ -5,6 +5,7 @@
 
 mod connection;
 mod listener;
+mod probe;
 mod wire;
 
 use std::collections::HashMap;
@@ -18,6 +19,7 @@ use tokio::task::{AbortHandle, JoinError, JoinSet};
 
 use self::connection::Connection;
 use self::listener::Proven;
+pub use self::probe::{PortState, probe};
 use self::wire::{Codec, Message};
 use crate::election::{CALLERS_MAX, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, Offer, Peer, StandbyMessage};
 use crate::ids::{CallerId, DialId, MachineId};

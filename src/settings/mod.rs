@@ -9,6 +9,7 @@ mod check;
 pub mod client;
 mod compat;
 pub mod environment;
+mod force_release;
 mod heartbeat;
 mod labels;
 mod leader_port;
@@ -35,6 +36,7 @@ mod work;
 
 pub use self::api::ApiAddress;
 pub use self::check::CheckFlags;
+pub use self::force_release::{ForceReleaseConfig, ForceReleaseFlags};
 pub(crate) use self::listen::parse_http_item;
 pub use self::listen::{HTTP_PORT, TELEMETRY_PORT, default_http, default_telemetry};
 pub use self::lock::{LockConfig, NamedLockFlags};

@@ -34,7 +34,7 @@ fn the_help_of_exec() {
 
 #[test]
 fn the_short_help_fits_on_one_screen() {
-    for subcommand in ["run", "exec", "once", "lock", "status"] {
+    for subcommand in ["run", "exec", "once", "lock", "check", "status", "force-release"] {
         let short = help(&[subcommand, "-h"]);
         let rows: usize = short.lines().map(|line| line.chars().count().div_ceil(100).max(1)).sum();
         assert!(rows <= 40, "{subcommand}: {rows} rows");
@@ -88,7 +88,7 @@ fn a_wrong_word_gets_advice_that_works() {
         ("leader", "bellwether status shows the leader\n"),
         ("cron", "bellwether once runs"),
         ("stauts", "did you mean status?\n"),
-        ("gaurd", "choose one of run, exec, once, lock, check, status, resign, probe\n"),
+        ("gaurd", "choose one of run, exec, once, lock, check, status, resign, force-release, probe\n"),
         ("postgres://app:secret@db", "is not shown"),
     ] {
         let said = say(&line.split(' ').collect::<Vec<_>>());

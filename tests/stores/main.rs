@@ -5,6 +5,7 @@
 mod claims;
 mod emptied_holder;
 mod epochs;
+mod force_release;
 mod job_pods;
 mod migration;
 mod model;

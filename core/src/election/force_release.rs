@@ -14,6 +14,11 @@ use crate::time::{ClockReading, Instant, WallTime};
 /// etcd rounds a remaining TTL down to whole seconds.
 const TTL_STEP: Duration = Duration::from_secs(1);
 
+/// A renewal may be late by half of its interval.
+pub(super) fn watch_time(renewal_interval: Duration) -> Duration {
+    renewal_interval * 3 / 2
+}
+
 /// One read of a lock that standbys wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BlockingLock {
@@ -118,7 +123,7 @@ impl RenewalWatch {
     /// The watch begins with its first read.
     #[must_use]
     pub fn new(asserted: BlockingLock, renewal_interval: Duration) -> Self {
-        let lasts = if Protection::NoRenewalWatch.is_off() { Duration::ZERO } else { renewal_interval * 3 / 2 };
+        let lasts = if Protection::NoRenewalWatch.is_off() { Duration::ZERO } else { watch_time(renewal_interval) };
         Self { last_remaining: asserted.remaining_ttl(), asserted, lasts, began: None }
     }
 

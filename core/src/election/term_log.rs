@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::force_release::watch_time;
 use super::heartbeat::HeartbeatEvent;
 use super::notice::Notice;
 use super::term_end::{Leaderless, TermEnd};
@@ -23,7 +24,7 @@ const PORT_FAILURE_TIME_MIN: Duration = Duration::from_millis(1500);
 
 /// The shortest silence of a holder after which `bellwether force-release` releases a lock with this lease.
 pub(super) fn forced_silence_min(lease: Duration, has_peer: bool) -> Duration {
-    default_keepalive_interval(lease, has_peer) * 3 / 2
+    watch_time(default_keepalive_interval(lease, has_peer))
 }
 
 /// What a lock has found out about the end of a term.

@@ -10,6 +10,7 @@ mod deleted_lock;
 mod deputy;
 mod endpoints;
 mod etcd;
+mod force_release;
 mod handover;
 mod invitation;
 mod jeopardy;

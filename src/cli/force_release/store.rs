@@ -1,0 +1,100 @@
+//! The reads and the write of `bellwether force-release`.
+
+use std::time::Duration;
+
+use crate::election::etcd::{EtcdEffect, EtcdEvent, Request};
+use crate::election::{
+    BlockingLock, Effect, Event, ForcedWrite, LockKind, RecordCall, RecordEffect, RecordEvent, RecordRequest,
+};
+use crate::ids::{EndpointId, Identity, LeaseId, Nonce, OpId};
+use crate::stores::contract::{
+    LockAdapter, LockHolder, LockReport, LockState, Store, StoreError, SurveyScope, Surveyor,
+};
+use crate::timings::{Timings, TimingsRequest};
+
+/// One read of the leader lock.
+pub(super) struct Reading {
+    pub(super) holder: Option<LockHolder>,
+    /// `None` if there is nothing that this command could release.
+    pub(super) blocking: Option<BlockingLock>,
+    /// The store has nothing of this election.
+    pub(super) is_missing: bool,
+}
+
+pub(super) struct LockAccess<'a> {
+    store: &'a dyn Store,
+    surveyor: Box<dyn Surveyor>,
+    timeout: Duration,
+}
+
+impl<'a> LockAccess<'a> {
+    pub(super) fn new(store: &'a dyn Store, timeout: Duration) -> Self {
+        Self { store, surveyor: store.surveyor(timeout), timeout }
+    }
+
+    pub(super) async fn read(&mut self) -> Result<Reading, StoreError> {
+        let election = self.surveyor.survey(SurveyScope::Election).await?.elections.pop().filter(|it| !it.is_missing());
+        let is_missing = election.is_none();
+        let state = election.map_or(Ok(LockState::Missing), |election| election.lock)?;
+        let blocking = match (&state, self.store.description().kind()) {
+            (LockState::Keys(keys), _) => keys.lock.as_ref().and_then(|lock| {
+                BlockingLock::of_keys(lock, keys.holder_key.as_ref(), keys.lock_lease_remaining.unwrap_or_default())
+            }),
+            (LockState::Record { record, server, .. }, LockKind::Record(kind)) => {
+                BlockingLock::of_record(record, *server, kind)
+            }
+            (LockState::Record { .. } | LockState::Missing, _) => None,
+        };
+        Ok(Reading { holder: state.holder(), blocking, is_missing })
+    }
+
+    /// Sends the write once. Each `attempt` uses another endpoint of etcd. Only the next read shows the result, because
+    /// etcd's response does not, and a write can succeed after its timeout.
+    ///
+    /// The adapter is opened only now, because it would create a missing table or folder.
+    pub(super) async fn write(&self, write: ForcedWrite, over: &Reading, attempt: usize) -> Result<(), String> {
+        let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
+        let nonce = Nonce(crate::clock::now().wall.unix_nanos().cast_unsigned());
+        let mut adapter =
+            self.store.lock(&Identity::new("force-release"), nonce, &timings).map_err(|it| it.to_string())?;
+        let (id, timeout) = (OpId(0), self.timeout);
+        match write {
+            ForcedWrite::Etcd(call) => {
+                let endpoint = EndpointId(attempt % self.store.description().endpoints().len());
+                let request = Request { id, endpoint, timeout, queued: over.queued(), call: *call };
+                send(&mut *adapter, Effect::Etcd(EtcdEffect::Request(request))).await
+            }
+            ForcedWrite::Record(write) => {
+                // A write replaces the whole object, so the adapter must know the fields that the core does not.
+                for call in [RecordCall::Read, RecordCall::Write(write)] {
+                    send(&mut *adapter, Effect::Record(RecordEffect::Request(RecordRequest { id, timeout, call })))
+                        .await?;
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Reading {
+    /// In a queue, the holder's key is named after its first lease.
+    fn queued(&self) -> Option<LeaseId> {
+        let Some(BlockingLock::Keys { leader: Some(key), .. }) = &self.blocking else { return None };
+        key.name.as_ref().and(i64::from_str_radix(key.identity.as_str(), 16).ok()).map(LeaseId)
+    }
+}
+
+async fn send(adapter: &mut dyn LockAdapter, request: Effect) -> Result<(), String> {
+    adapter.carry_out(request);
+    loop {
+        match adapter.next_report().await.map_err(|error| error.to_string())? {
+            LockReport::Event(Event::Etcd(EtcdEvent::Answered { result, .. })) => {
+                return result.map(drop).map_err(|error| error.message);
+            }
+            LockReport::Event(Event::Record(RecordEvent::Answered { result, .. })) => {
+                return result.map(drop).map_err(|error| error.message.to_string());
+            }
+            LockReport::Event(_) | LockReport::ApiServer(_) => {}
+        }
+    }
+}

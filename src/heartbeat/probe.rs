@@ -1,0 +1,42 @@
+//! Finds out whether a leader's sidecar still runs, without taking part in its heartbeat.
+
+use tokio::time::timeout;
+
+use super::connection::{Connection, End, RECEIPT_TIMEOUT};
+use super::wire::Message;
+use crate::election::{Fitness, Offer, Peer, StandbyMessage};
+use crate::ids::{Identity, MachineId, Revision};
+
+/// What the heartbeat port of a leader shows.
+#[derive(Debug)]
+pub enum PortState {
+    /// The process that has published this port has responded.
+    Responds,
+    /// The connection stays open without a response, as with a frozen process.
+    Hangs,
+    /// That process cannot be reached, for this reason.
+    Unreachable(String),
+}
+
+/// Sends an offer that no leader can accept. It has neither the term nor the name of a standby, so it displaces none.
+pub async fn probe(peer: &Peer) -> PortState {
+    let offer = Offer {
+        token: Revision(0),
+        identity: Identity::new(""),
+        machine: MachineId(0),
+        fitness: Fitness::WithoutStore,
+    };
+    let offer = Message::Standby(StandbyMessage::Offer(offer));
+    let exchange = async {
+        let mut connection = Connection::dial(peer).await?;
+        // Only a repeated offer gets a receipt.
+        connection.send(&offer).await?;
+        connection.send(&offer).await?;
+        timeout(RECEIPT_TIMEOUT, connection.receive()).await.map_err(|_elapsed| End::Silent)?
+    };
+    match exchange.await {
+        Ok(_) => PortState::Responds,
+        Err(End::Silent) => PortState::Hangs,
+        Err(end) => PortState::Unreachable(end.to_string()),
+    }
+}

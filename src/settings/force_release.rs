@@ -1,0 +1,52 @@
+//! The settings of `bellwether force-release`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::source::refuse_unused_kubeconfig;
+use super::status::STORE_TIMEOUT;
+use crate::ids::Identity;
+use crate::input::{ConfigFault, Faults, Flag, StoreEnvironment, Takes, flags};
+use crate::stores::contract::Store;
+use crate::stores::settings::StoreFlags;
+
+flags! {
+    /// The command line of `bellwether force-release`.
+    pub struct ForceReleaseFlags {
+        /// The identity of the dead leader, as bellwether status shows it. Leave it out only to end the wait after a
+        /// restart or failover of PostgreSQL
+        leader: Flag<String> = Takes::text("IDENTITY").for_one_call(),
+        /// Assert that the leader and its work are dead, instead of being asked. Required without a terminal
+        yes: Flag<bool> = Takes::nothing(),
+        /// How long to wait for each response of the store [default: 3s]
+        timeout: Flag<Duration> = Takes::duration(),
+        store: StoreFlags,
+    }
+}
+
+/// Which lock to release.
+pub struct ForceReleaseConfig {
+    /// The store of the election.
+    pub store: Arc<dyn Store>,
+    /// `--leader`
+    pub leader: Option<Identity>,
+    /// `--yes`
+    pub is_confirmed: bool,
+    /// `--timeout`
+    pub timeout: Duration,
+}
+
+impl ForceReleaseConfig {
+    /// Finds the store as `bellwether status` does, so that both commands mean the same lock.
+    ///
+    /// # Errors
+    /// All faults, not only the first.
+    pub fn parse(flags: &ForceReleaseFlags) -> Result<Self, Vec<ConfigFault>> {
+        let mut faults = Faults::default();
+        let (leader, timeout) = (faults.read(&flags.leader).ok(), faults.read_or(&flags.timeout, STORE_TIMEOUT));
+        let store = flags.store.parse_to_read(&StoreEnvironment::read(), &mut faults);
+        let store = store.inspect(|store| refuse_unused_kubeconfig(&flags.store, &**store, &mut faults));
+        let ((store, leader), timeout) = faults.finish(store.zip(leader).zip(timeout))?;
+        Ok(Self { store, leader: leader.as_deref().map(Identity::new), is_confirmed: flags.yes.is_set(), timeout })
+    }
+}

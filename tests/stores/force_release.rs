@@ -1,0 +1,130 @@
+//! `bellwether force-release`.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Result, ensure};
+use nix::pty::openpty;
+use support::etcd::EtcdOptions;
+use support::heartbeat::behind_proxy;
+use support::sidecar::{Lock, LockStore};
+use support::{Proxy, Sidecar};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
+const OF_ONE: &[&str] = &["--leader", "one", "--yes"];
+
+fn command(store: &LockStore, flags: &[&str]) -> Command {
+    let mut command = Command::new(PROGRAM);
+    command.env_clear().env("BELLWETHER_ELECTION", "test").stdin(Stdio::null());
+    command.args(["force-release", "--timeout", "1m"]).args(store.arguments()).args(flags);
+    command
+}
+
+fn ends_with(store: &LockStore, flags: &[&str], code: i32, text: &str) -> Result<()> {
+    let output = command(store, flags).output()?;
+    let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+    ensure!(output.status.code() == Some(code) && said.contains(text), "{flags:?}: {}: {said}", output.status);
+    Ok(())
+}
+
+/// Returns the leader, its term, and the proxy before its heartbeat port. Without that port the command watches for half
+/// of the lease, so a queue gets a short one.
+fn start_leader(store: &LockStore, lock: Lock) -> Result<(Sidecar, u64, Option<Proxy>)> {
+    let lease = if lock == Lock::Queue { "1m" } else { "1h" };
+    let options = store.sidecar(PROGRAM, "one").with(&["--lease-ttl", lease, "--keepalive-interval", "2s"]);
+    let (options, port) = match lock {
+        Lock::Queue | Lock::File => (options, None),
+        _ => behind_proxy(options.with(&["--failover-time", "5s"])).map(|(options, port)| (options, Some(port)))?,
+    };
+    Sidecar::start_leader(&options).map(|(leader, term)| (leader, term, port))
+}
+
+async fn releases_only_a_dead_leader(lock: Lock, standbys_program: &Path) -> Result<()> {
+    let store = &LockStore::start(lock, EtcdOptions::fast()).await?;
+    ends_with(store, OF_ONE, 1, "has no lock of the election default/test")?;
+    let (mut leader, term, port) = start_leader(store, lock)?;
+    let mut standby =
+        Sidecar::start_standby(&store.sidecar(standbys_program, "two").with(&["--lease-ttl", "1h"]), "one")?;
+    ends_with(store, &["--leader", "two", "--yes"], 1, "one holds the lock, not two")?;
+    ends_with(store, &["--yes"], 64, "add --leader one")?;
+    if let Some(port) = &port {
+        ends_with(store, OF_ONE, 1, "the sidecar of one is alive")?;
+        port.cut_and_refuse();
+    }
+    ends_with(store, OF_ONE, 1, if lock == Lock::File { "Stop them" } else { "the lock was renewed" })?;
+    ensure!(leader.wait_until_leading()? == term);
+
+    // With a file, a standby would notice the death by itself.
+    standby.freeze()?;
+    leader.kill9()?;
+    ends_with(store, &["--leader", "one"], 64, "add --yes")?;
+    ends_with(store, OF_ONE, 0, "The lock was released")?;
+    standby.thaw()?;
+    ensure!(standby.wait_until_leading()? > term);
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_the_lock_of_a_dead_leader_is_released() -> Result<()> {
+    releases_only_a_dead_leader(Lock::Etcd, PROGRAM.as_ref()).await
+}
+
+#[test]
+fn on_a_terminal_only_yes_confirms() -> Result<()> {
+    let store = &LockStore::file()?;
+    start_leader(store, Lock::File)?.0.kill9()?;
+    for (reply, code) in [("\n", 1), ("no\n", 1), ("yes\n", 0)] {
+        let terminal = openpty(None, None)?;
+        let mut keyboard = File::from(terminal.master);
+        keyboard.write_all(reply.as_bytes())?;
+        let status =
+            command(store, &["--leader", "one"]).stdin(terminal.slave.try_clone()?).stdout(terminal.slave).status()?;
+        ensure!((status.code(), store.is_held()?) == (Some(code), code == 1), "{reply:?}: {status}");
+    }
+    ends_with(store, OF_ONE, 0, "The lock is free")
+}
+
+mod slow {
+    use nix::sys::signal::Signal;
+    use support::released;
+
+    use super::*;
+
+    macro_rules! for_a_standby_of_the_latest_release {
+        ($($name:ident $lock:ident),+) => {$(
+            #[tokio::test]
+            async fn $name() -> Result<()> {
+                let Some(program) = released::program() else { return support::skip(released::MISSING) };
+                releases_only_a_dead_leader(Lock::$lock, &program).await
+            }
+        )+};
+    }
+
+    for_a_standby_of_the_latest_release!(in_etcd Etcd, in_a_queue Queue, on_a_lease Lease, in_postgres Postgres, in_a_file File);
+
+    #[tokio::test]
+    async fn a_paused_leader_with_a_heartbeat_port_is_not_released() -> Result<()> {
+        let store = &LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
+        let (mut leader, _, _port) = start_leader(store, Lock::Etcd)?;
+        leader.freeze()?;
+        ends_with(store, OF_ONE, 1, "may only be paused")
+    }
+
+    #[tokio::test]
+    async fn it_ends_the_wait_after_a_restart_of_postgres() -> Result<()> {
+        let Some(program) = released::program() else { return support::skip(released::MISSING) };
+        let mut store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let (mut leader, term, _) = start_leader(&store, Lock::Postgres)?;
+        leader.signal(Signal::SIGTERM)?;
+        leader.wait_exit()?;
+        store.kill()?;
+        store.restart().await?;
+        let next = Sidecar::start(&store.sidecar(program, "two").with(&["--lease-ttl", "1h"]))?;
+        next.wait_for(|status, answer| status == 503 && answer["state"] == "standby")?;
+        ends_with(&store, &["--yes"], 0, "You assert that no replica leads")?;
+        ensure!(next.wait_until_leading()? > term);
+        Ok(())
+    }
+}
