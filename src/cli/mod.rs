@@ -27,6 +27,7 @@ mod output;
 mod probe;
 mod resign;
 mod run;
+mod running_sidecar;
 mod short_help;
 mod sidecar_client;
 mod standalone;

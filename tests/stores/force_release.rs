@@ -43,7 +43,7 @@ fn start_leader(store: &LockStore, lock: Lock) -> Result<(Sidecar, u64, Option<P
 
 async fn releases_only_a_dead_leader(lock: Lock, standbys_program: &Path) -> Result<()> {
     let store = &LockStore::start(lock, EtcdOptions::fast()).await?;
-    ends_with(store, OF_ONE, 1, "has no lock of the election default/test")?;
+    ends_with(store, OF_ONE, 1, "has no lock of the election")?;
     let (mut leader, term, port) = start_leader(store, lock)?;
     let mut standby =
         Sidecar::start_standby(&store.sidecar(standbys_program, "two").with(&["--lease-ttl", "1h"]), "one")?;
@@ -84,6 +84,19 @@ fn on_a_terminal_only_yes_confirms() -> Result<()> {
         ensure!((status.code(), store.is_held()?) == (Some(code), code == 1), "{reply:?}: {status}");
     }
     ends_with(store, OF_ONE, 0, "The lock is free")
+}
+
+/// The chart names the election in a variable, and the store in an argument.
+#[test]
+fn beside_a_sidecar_the_store_needs_no_flags() -> Result<()> {
+    let (store, (variable, value)) = (LockStore::file()?, ("BELLWETHER_ELECTION", "beside-a-sidecar"));
+    let _leader = Sidecar::start_leader(&store.sidecar(PROGRAM, "one").with_env(variable, value))?;
+    for (line, text) in [("force-release --leader two", "one holds the lock"), ("status --all", "default/test")] {
+        let output = Command::new(PROGRAM).env_clear().env(variable, value).args(line.split(' ')).output()?;
+        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(said.contains(text), "{line}: {said}");
+    }
+    Ok(())
 }
 
 mod slow {

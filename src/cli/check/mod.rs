@@ -2,21 +2,21 @@
 
 mod election;
 mod report;
-mod running;
 mod timings;
 
 use std::time::Duration;
 
 use clap::ArgMatches;
+use clap::parser::ValueSource;
 
-use self::running::RunningSidecar;
 use self::timings::Outlook;
 use super::exit::Exit;
 use super::output::print;
+use super::running_sidecar::RunningSidecar;
 use super::variables::misspelt;
 use crate::election::Participation;
 use crate::health::{AppHealthConfig, check_application};
-use crate::input::{ConfigFault, Faults};
+use crate::input::{ConfigFault, Faults, Flags as _, variable};
 use crate::pod::{PodLabelConfig, check_label};
 use crate::settings::CheckFlags;
 use crate::settings::environment::ProcessEnvironment;
@@ -64,8 +64,26 @@ pub async fn run(flags: &CheckFlags, matches: &ArgMatches) -> Result<Exit, Vec<C
     Ok(if found.has_failed() { Exit::No } else { Exit::Done })
 }
 
+/// `None`: the command line has a sidecar's flag, or not exactly one sidecar runs beside this process.
+fn find_sidecar(flags: &CheckFlags, matches: &ArgMatches, found: &mut Findings) -> Option<RunningSidecar> {
+    let (_, given) = matches.subcommand()?;
+    let of_check: Vec<String> = flags.settings().iter().map(|flag| variable(flag.name())).collect();
+    let mut typed = given.ids().filter(|id| given.value_source(id.as_str()) == Some(ValueSource::CommandLine));
+    if typed.any(|id| !of_check.contains(&variable(id.as_str()))) {
+        return None;
+    }
+    let mut sidecars = RunningSidecar::all(&of_check);
+    let sidecar = sidecars.pop()?;
+    if !sidecars.is_empty() {
+        found.warn(Topic::Settings, "several sidecars run here, so only the variables are used; pass the flags of one");
+        return None;
+    }
+    found.pass(Topic::Settings, format!("the flags are those of the running sidecar, process {}", sidecar.id));
+    Some(sidecar)
+}
+
 fn check_settings(flags: &CheckFlags, matches: &ArgMatches, found: &mut Findings) -> Option<Config> {
-    let running = RunningSidecar::find(flags, matches, found);
+    let running = find_sidecar(flags, matches, found);
     let (run, command) = running.as_ref().map_or((&flags.run, None), |it| (&it.flags, it.command.as_ref()));
     let (mut environment, mut faults) = (ProcessEnvironment::read(), Faults::default());
     environment.store.runs_credential_plugin = true;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use self::store::{LockAccess, Reading};
 use super::exit::Exit;
 use super::output::{fail, print};
+use super::running_sidecar::RunningSidecar;
 use crate::clock;
 use crate::election::{BlockingLock, RecordKind, RenewalWatch, WatchVerdict};
 use crate::heartbeat::{PortState, probe};
@@ -18,6 +19,8 @@ use crate::timings::{LEASE_TTL_DEFAULT, LEASE_TTL_MAX, default_keepalive_interva
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
+In a sidecar's container, the command uses the store of that sidecar. See docs/force-release.md.
+
 Exit codes:
   0   The lock was released, or was free already.
   1   The command refused, for example because the leader is alive or another replica holds the lock.
@@ -55,7 +58,8 @@ impl From<StoreError> for Refusal {
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &ForceReleaseFlags) -> Result<Exit, Vec<ConfigFault>> {
-    let config = ForceReleaseConfig::parse(flags)?;
+    let store = RunningSidecar::store_unless(&flags.store).unwrap_or_else(|| flags.store.clone());
+    let config = ForceReleaseConfig::parse(&ForceReleaseFlags { store, ..flags.clone() })?;
     Ok(force_release(&config).await.map_or_else(|Refusal(exit, why)| fail(exit, printable(&why)), |()| Exit::Done))
 }
 

@@ -7,9 +7,7 @@ use crate::election::{
     BlockingLock, Effect, Event, ForcedWrite, LockKind, RecordCall, RecordEffect, RecordEvent, RecordRequest,
 };
 use crate::ids::{EndpointId, Identity, LeaseId, Nonce, OpId};
-use crate::stores::contract::{
-    LockAdapter, LockHolder, LockReport, LockState, Store, StoreError, SurveyScope, Surveyor,
-};
+use crate::stores::contract::{LockAdapter, LockHolder, LockReport, LockState, Store, StoreError, Surveyor};
 use crate::timings::{Timings, TimingsRequest};
 
 /// One read of the leader lock.
@@ -33,7 +31,7 @@ impl<'a> LockAccess<'a> {
     }
 
     pub(super) async fn read(&mut self) -> Result<Reading, StoreError> {
-        let election = self.surveyor.survey(SurveyScope::Election).await?.elections.pop().filter(|it| !it.is_missing());
+        let election = self.surveyor.survey_lock().await?.elections.pop().filter(|it| !it.is_missing());
         let is_missing = election.is_none();
         let state = election.map_or(Ok(LockState::Missing), |election| election.lock)?;
         let blocking = match (&state, self.store.description().kind()) {

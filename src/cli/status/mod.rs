@@ -27,8 +27,9 @@ use self::report::StatusReport;
 use self::store::Connections;
 use super::exit::Exit;
 use super::output::{no_answer, print};
+use super::running_sidecar::RunningSidecar;
 use crate::clock;
-use crate::input::{ConfigFault, is_unprintable};
+use crate::input::{ConfigFault, Setting, is_unprintable};
 use crate::settings::{StatusConfig, StatusFlags, StatusFormat, StatusSource};
 
 /// Examples and exit codes, below the flags.
@@ -79,7 +80,7 @@ impl Status {
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &StatusFlags) -> Result<Exit, Vec<ConfigFault>> {
-    let StatusConfig { source, format, requires_leader, watches } = StatusConfig::parse(flags)?;
+    let StatusConfig { source, format, requires_leader, watches } = StatusConfig::parse(&with_store_of_sidecar(flags))?;
     let mut reader = Reader { source, kept: Connections::default() };
     if watches {
         return Ok(watch::run(reader, format).await);
@@ -97,6 +98,22 @@ pub async fn run(flags: &StatusFlags) -> Result<Exit, Vec<ConfigFault>> {
         Status::All(list) => list.has_all_leaders(),
     };
     Ok(if requires_leader && !has_leader { Exit::No } else { Exit::Done })
+}
+
+/// In a sidecar's container, variables name the election, but the sidecar's arguments may choose its store.
+fn with_store_of_sidecar(flags: &StatusFlags) -> StatusFlags {
+    let mut flags = flags.clone();
+    if (flags.all.is_set() || flags.from.text() == Some("store"))
+        && flags.store.lock.election.is_set()
+        && let Some(mut store) = RunningSidecar::store_unless(&flags.store)
+    {
+        if flags.all.is_set() {
+            store.lock.election.unset();
+            store.lock.lock_names().into_iter().for_each(Setting::unset);
+        }
+        flags.store = store;
+    }
+    flags
 }
 
 /// One JSON object on several lines.

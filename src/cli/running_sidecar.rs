@@ -9,19 +9,19 @@ use std::fs;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 
-use clap::parser::ValueSource;
-use clap::{ArgMatches, FromArgMatches as _};
+use clap::FromArgMatches as _;
 
-use crate::cli::{command, with_subcommand};
-use crate::input::{Flags as _, VARIABLE_PREFIX, variable};
-use crate::settings::{CheckFlags, CommandFlags, RunFlags};
-use crate::stores::contract::{Findings, Topic};
+use super::{command, with_subcommand};
+use crate::input::{Setting, VARIABLE_PREFIX};
+use crate::settings::{CommandFlags, RunFlags};
+use crate::stores::settings::StoreFlags;
 
 /// A process of `bellwether run` or `exec`.
 pub(super) struct RunningSidecar {
-    id: u32,
+    pub(super) id: u32,
     pub(super) flags: RunFlags,
     pub(super) command: Option<CommandFlags>,
+    store: StoreFlags,
 }
 
 /// All that gives a process's flags their meaning. Flags can name a command to run, so those of another user or container
@@ -35,28 +35,21 @@ struct Context {
 }
 
 impl RunningSidecar {
-    /// `None`: the command line has a sidecar's flag, or not exactly one sidecar shares this process's context.
-    pub(super) fn find(flags: &CheckFlags, matches: &ArgMatches, found: &mut Findings) -> Option<Self> {
-        let (_, given) = matches.subcommand()?;
-        let of_check: Vec<String> = flags.settings().iter().map(|flag| variable(flag.name())).collect();
-        let mut typed = given.ids().filter(|id| given.value_source(id.as_str()) == Some(ValueSource::CommandLine));
-        if typed.any(|id| !of_check.contains(&variable(id.as_str()))) {
+    /// The sidecars that share this process's context, apart from these variables.
+    pub(super) fn all(ignored_variables: &[String]) -> Vec<Self> {
+        let Some(own) = Context::read(Path::new("/proc/self"), ignored_variables) else { return Vec::new() };
+        let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
+        let alike = processes.filter(|process| Context::read(process, ignored_variables).as_ref() == Some(&own));
+        alike.filter_map(|process| Self::read(&process)).collect()
+    }
+
+    /// The store of the only such sidecar, unless the command line names an election or a store.
+    pub(super) fn store_unless(given: &StoreFlags) -> Option<StoreFlags> {
+        let mut flags = given.of_stores().into_iter().chain([&*given.lock.election, &*given.lock.namespace]);
+        if flags.any(Setting::is_typed) {
             return None;
         }
-        let own = Context::read(Path::new("/proc/self"), &of_check)?;
-        let processes = fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path());
-        let alike = processes.filter(|process| Context::read(process, &of_check).as_ref() == Some(&own));
-        let mut sidecars = alike.filter_map(|process| Self::read(&process));
-        let sidecar = sidecars.next()?;
-        if sidecars.next().is_some() {
-            found.warn(
-                Topic::Settings,
-                "several sidecars run here, so only the variables are used; pass the flags of one",
-            );
-            return None;
-        }
-        found.pass(Topic::Settings, format!("the flags are those of the running sidecar, process {}", sidecar.id));
-        Some(sidecar)
+        <[Self; 1]>::try_from(Self::all(&[])).ok().map(|[sidecar]| sidecar.store)
     }
 
     fn read(process: &Path) -> Option<Self> {
@@ -64,7 +57,12 @@ impl RunningSidecar {
         let matches = command().try_get_matches_from(with_subcommand(words(&process.join("cmdline"))?)).ok()?;
         let (name, given) = matches.subcommand().filter(|(name, _)| ["run", "exec"].contains(name))?;
         let command = (name == "exec").then(|| CommandFlags::from_arg_matches(given)).transpose().ok()?;
-        Some(Self { id, flags: RunFlags::from_arg_matches(given).ok()?, command })
+        Some(Self {
+            id,
+            flags: RunFlags::from_arg_matches(given).ok()?,
+            command,
+            store: StoreFlags::from_arg_matches(given).ok()?,
+        })
     }
 }
 
