@@ -21,7 +21,7 @@ pub(super) struct RunningSidecar {
     pub(super) id: u32,
     pub(super) flags: RunFlags,
     pub(super) command: Option<CommandFlags>,
-    store: StoreFlags,
+    pub(super) store: StoreFlags,
 }
 
 /// All that gives a process's flags their meaning. Flags can name a command to run, so those of another user or container
@@ -43,13 +43,13 @@ impl RunningSidecar {
         alike.filter_map(|process| Self::read(&process)).collect()
     }
 
-    /// The store of the only such sidecar, unless the command line names an election or a store.
-    pub(super) fn store_unless(given: &StoreFlags) -> Option<StoreFlags> {
+    /// The only such sidecar, unless the command line names an election or a store.
+    pub(super) fn unless(given: &StoreFlags) -> Option<Self> {
         let mut flags = given.of_stores().into_iter().chain([&*given.lock.election, &*given.lock.namespace]);
         if flags.any(Setting::is_typed) {
             return None;
         }
-        <[Self; 1]>::try_from(Self::all(&[])).ok().map(|[sidecar]| sidecar.store)
+        <[Self; 1]>::try_from(Self::all(&[])).ok().map(|[sidecar]| sidecar)
     }
 
     fn read(process: &Path) -> Option<Self> {

@@ -18,6 +18,9 @@ flags! {
         leader: Flag<String> = Takes::text("IDENTITY").for_one_call(),
         /// Assert that the leader and its work are dead, instead of being asked. Required without a terminal
         yes: Flag<bool> = Takes::nothing(),
+        /// The leader's --keepalive-interval, if it is longer than the default. Leaders with --lock queue, and of version
+        /// 0.4.0 or older, do not publish theirs [default: that of the sidecar beside this command]
+        keepalive_interval: Flag<Duration> = Takes::duration(),
         /// How long to wait for each response of the store [default: 3s]
         timeout: Flag<Duration> = Takes::duration(),
         store: StoreFlags,
@@ -32,6 +35,8 @@ pub struct ForceReleaseConfig {
     pub leader: Option<Identity>,
     /// `--yes`
     pub is_confirmed: bool,
+    /// `--keepalive-interval`. It can only lengthen the watch.
+    pub renewal_interval_min: Duration,
     /// `--timeout`
     pub timeout: Duration,
 }
@@ -46,7 +51,10 @@ impl ForceReleaseConfig {
         let (leader, timeout) = (faults.read(&flags.leader).ok(), faults.read_or(&flags.timeout, STORE_TIMEOUT));
         let store = flags.store.parse_to_read(&StoreEnvironment::read(), &mut faults);
         let store = store.inspect(|store| refuse_unused_kubeconfig(&flags.store, &**store, &mut faults));
-        let ((store, leader), timeout) = faults.finish(store.zip(leader).zip(timeout))?;
-        Ok(Self { store, leader: leader.as_deref().map(Identity::new), is_confirmed: flags.yes.is_set(), timeout })
+        let interval = faults.read_or(&flags.keepalive_interval, Duration::ZERO);
+        let (((store, leader), timeout), renewal_interval_min) =
+            faults.finish(store.zip(leader).zip(timeout).zip(interval))?;
+        let leader = leader.as_deref().map(Identity::new);
+        Ok(Self { store, leader, is_confirmed: flags.yes.is_set(), renewal_interval_min, timeout })
     }
 }

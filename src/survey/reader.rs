@@ -94,7 +94,11 @@ impl StoreReader {
         loop {
             self.used.notified().await;
             while timeout(IDLE_TIMEOUT, self.used.notified()).await.is_ok() {}
-            *self.surveyor.lock().await = None;
+            self.close().await;
         }
+    }
+
+    pub(super) async fn close(&self) {
+        *self.surveyor.lock().await = None;
     }
 }

@@ -14,6 +14,9 @@ use crate::timings::default_keepalive_interval;
 
 /// A new standby checks after this time. By then most rollouts have moved the lock, and a resumed term has continued.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(10);
+/// After an outage or a restart of the store, the leader gets this time to connect first. A database may have no
+/// connection to spare.
+const RECONNECT_TIME: Duration = Duration::from_secs(10);
 /// So many of the oldest candidates check at intervals. At least one of them is a standby.
 const POLLERS_MAX: usize = 2;
 
@@ -24,6 +27,7 @@ pub struct Suspicion {
     me: Identity,
     check: Arc<Notify>,
     next_check: Instant,
+    no_check_before: Instant,
     is_new: bool,
     checked_wait: Option<RecordWait>,
 }
@@ -32,7 +36,15 @@ impl Suspicion {
     /// `check` is notified for each new reason.
     #[must_use]
     pub const fn new(reader: Arc<StoreReader>, me: Identity, check: Arc<Notify>, now: Instant) -> Self {
-        Self { reader, me, check, next_check: now.after(FIRST_CHECK_DELAY), is_new: true, checked_wait: None }
+        Self {
+            reader,
+            me,
+            check,
+            next_check: now.after(FIRST_CHECK_DELAY),
+            no_check_before: now,
+            is_new: true,
+            checked_wait: None,
+        }
     }
 
     /// Call this for each notice of the candidate.
@@ -44,10 +56,12 @@ impl Suspicion {
 
     /// Call this after each turn of the candidate.
     pub fn on_turn(&mut self, now: Instant, view: &View, wait: Option<RecordWait>) {
-        self.reader.own_wait.send_replace(wait);
-        if view.contact == StoreContact::Connected
-            && (self.is_record_overdue(now, wait) || self.is_check_due(now, view))
-        {
+        let is_old = |wait: Option<RecordWait>| wait.is_some_and(|wait| wait.is_old);
+        let was_old = is_old(self.reader.own_wait.send_replace(wait));
+        if view.contact != StoreContact::Connected || (is_old(wait) && !was_old) {
+            self.no_check_before = now.after(RECONNECT_TIME);
+        }
+        if now >= self.no_check_before && (self.is_record_overdue(now, wait) || self.is_check_due(now, view)) {
             self.check.notify_one();
         }
     }

@@ -47,7 +47,9 @@ pub async fn warn_of_long_waits<Never>(reader: Arc<StoreReader>, check: Arc<Noti
 async fn confirmed_wait(reader: &StoreReader) -> Option<LockWait> {
     let (mut has_seen_wait, mut has_seen_holder) = (false, false);
     for _ in 0..READS_MAX {
-        let pause = match reader.read().await {
+        let read = reader.read().await;
+        reader.close().await;
+        let pause = match read {
             Ok(StoreReading { holder: Some(holder), .. }) if !holder.is_silent() => {
                 if has_seen_wait || std::mem::replace(&mut has_seen_holder, true) {
                     return None;

@@ -54,6 +54,9 @@ async fn releases_only_a_dead_leader(lock: Lock, standbys_program: &Path) -> Res
         port.cut_and_refuse();
     }
     ends_with(store, OF_ONE, 1, if lock == Lock::File { "Stop them" } else { "the lock was renewed" })?;
+    if lock == Lock::Queue {
+        ends_with(store, &[OF_ONE, &["--keepalive-interval", "40s"]].concat(), 1, "at least every 40s")?;
+    }
     ensure!(leader.wait_until_leading()? == term);
 
     // With a file, a standby would notice the death by itself.
@@ -136,6 +139,7 @@ mod slow {
         store.restart().await?;
         let next = Sidecar::start(&store.sidecar(program, "two").with(&["--lease-ttl", "1h"]))?;
         next.wait_for(|status, answer| status == 503 && answer["state"] == "standby")?;
+        ends_with(&store, OF_ONE, 1, "if no replica leads, leave out --leader")?;
         ends_with(&store, &["--yes"], 0, "You assert that no replica leads")?;
         ensure!(next.wait_until_leading()? > term);
         Ok(())

@@ -1,6 +1,7 @@
 //! `bellwether status` and a standby's log when nobody renews the lock. A holder with a long lease is silent only after
 //! 21 s, so these tests mostly sleep.
 
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -86,6 +87,8 @@ fn a_frozen_holder_of_a_file_is_silent() -> Result<()> {
     let (mut leader, _) = Sidecar::start_leader(&store.sidecar(PROGRAM, "one").with(&["--lease-ttl", "3s"]))?;
     leader.freeze()?;
     WAIT.until("the silence", || Ok(table(&store, &["--election", "test"])?.1.contains("one (silent)")))?;
+    let checked = Command::new(PROGRAM).args(["check", "--election", "test"]).args(store.arguments()).output()?;
+    assert!(String::from_utf8(checked.stdout)?.contains("one holds the lock, but has not renewed it"));
     let observer = Sidecar::start_in_line(&store.sidecar(PROGRAM, "two").with(&["--never-lead"]))?;
     let (code, said) = table_of(&observer, &["--require-leader"])?;
     assert!(code == 1 && said.contains("one (silent)"), "{said}");

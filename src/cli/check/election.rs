@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use crate::clock;
 use crate::election::{LockKind, RecordKind, SharedRecord};
 use crate::input::HumanDuration;
 use crate::locks::list_holders;
 use crate::stores::contract::{CheckRequest, ClaimsUser, Findings, LockState, Store, SurveyScope, Topic};
+use crate::survey::LockWait;
 
 pub(super) async fn check(store: &dyn Store, request: &CheckRequest, found: &mut Findings) -> Option<()> {
     let survey = store.surveyor(request.timeout).survey(SurveyScope::Election).await;
@@ -22,10 +24,14 @@ pub(super) async fn check(store: &dyn Store, request: &CheckRequest, found: &mut
         return None;
     };
     let lock = found.require(Topic::Election, election.lock)?;
-    found.pass(
-        Topic::Election,
-        format!("the store has the election {name}; bellwether status shows whether it has a leader"),
-    );
+    if let Some(wait) = LockWait::of(&lock, lock.holder().as_ref(), clock::now().wall) {
+        found.warn(Topic::Election, wait.sentences().join("; "));
+    } else {
+        found.pass(
+            Topic::Election,
+            format!("the store has the election {name}; bellwether status shows whether it has a leader"),
+        );
+    }
     if let LockState::Record { record, .. } = lock
         && store.description().kind() == LockKind::Record(RecordKind::Replicated)
     {

@@ -58,8 +58,14 @@ impl From<StoreError> for Refusal {
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &ForceReleaseFlags) -> Result<Exit, Vec<ConfigFault>> {
-    let store = RunningSidecar::store_unless(&flags.store).unwrap_or_else(|| flags.store.clone());
-    let config = ForceReleaseConfig::parse(&ForceReleaseFlags { store, ..flags.clone() })?;
+    let mut flags = flags.clone();
+    if let Some(sidecar) = RunningSidecar::unless(&flags.store) {
+        flags.store = sidecar.store;
+        if !flags.keepalive_interval.is_typed() {
+            flags.keepalive_interval = sidecar.flags.timings.keepalive_interval;
+        }
+    }
+    let config = ForceReleaseConfig::parse(&flags)?;
     Ok(force_release(&config).await.map_or_else(|Refusal(exit, why)| fail(exit, printable(&why)), |()| Exit::Done))
 }
 
@@ -87,7 +93,7 @@ async fn force_release(config: &ForceReleaseConfig) -> Result<(), Refusal> {
         "If that leader is only partitioned or paused, two leaders will act at once (split brain) until its lease expires.",
     );
     confirm(config)?;
-    let watch = RenewalWatch::new(lock.clone(), renewal_interval(lock, first.holder.as_ref()));
+    let watch = RenewalWatch::new(lock.clone(), renewal_interval(config, lock, first.holder.as_ref()));
     watch_and_release(&mut access, watch, WRITES_MAX + store.endpoints().len()).await
 }
 
@@ -107,6 +113,13 @@ fn assertion(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Option<&L
         (Some(holder), Some(_)) if !is_old => {
             say(&format!("{holder} holds the leader lock of {election}."));
             Ok(format!("{holder} and its work are dead"))
+        }
+        (_, Some(named)) if config.is_confirmed => {
+            let why = format!(
+                "PostgreSQL has restarted or failed over, so another replica than {named} may lead without a record; \
+                 if no replica leads, leave out --leader"
+            );
+            Err(Refusal::new(Exit::No, &why))
         }
         (Some(_) | None, _) => {
             say(&format!(
@@ -156,9 +169,13 @@ fn confirm(config: &ForceReleaseConfig) -> Result<(), Refusal> {
 }
 
 /// How often a live holder would renew. It tells the operator, who may know better.
-fn renewal_interval(lock: &BlockingLock, holder: Option<&LockHolder>) -> Duration {
-    if holder.is_some_and(|holder| holder.has_gone) {
-        return Duration::ZERO;
+fn renewal_interval(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Option<&LockHolder>) -> Duration {
+    if let BlockingLock::Record { record, .. } = lock
+        && holder.is_some_and(|holder| holder.has_gone)
+        && let Some(validity) = record.term().and_then(|term| term.answer_validity)
+    {
+        // The process has ended, so the watch only has to outlast its last response.
+        return validity.min(LEASE_TTL_MAX);
     }
     let of_released_row = || {
         let BlockingLock::Record { record, .. } = lock else { return None };
@@ -166,12 +183,8 @@ fn renewal_interval(lock: &BlockingLock, holder: Option<&LockHolder>) -> Duratio
         let default = default_keepalive_interval(record.duration()?, term.is_some_and(|term| term.peer.is_some()));
         Some(term.and_then(|term| term.keepalive_interval).unwrap_or(default))
     };
-    let interval = holder
-        .and_then(LockHolder::renewal_interval)
-        .or_else(of_released_row)
-        .unwrap_or(LEASE_TTL_DEFAULT)
-        .min(LEASE_TTL_MAX);
-    let interval = whole_seconds(interval);
+    let interval = holder.and_then(LockHolder::renewal_interval).or_else(of_released_row).unwrap_or(LEASE_TTL_DEFAULT);
+    let interval = whole_seconds(interval.max(config.renewal_interval_min).min(LEASE_TTL_MAX));
     say(&format!("Watching the lock for a renewal, assuming that a live leader renews at least every {interval}."));
     interval.0
 }

@@ -105,7 +105,7 @@ fn with_store_of_sidecar(flags: &StatusFlags) -> StatusFlags {
     let mut flags = flags.clone();
     if (flags.all.is_set() || flags.from.text() == Some("store"))
         && flags.store.lock.election.is_set()
-        && let Some(mut store) = RunningSidecar::store_unless(&flags.store)
+        && let Some(RunningSidecar { mut store, .. }) = RunningSidecar::unless(&flags.store)
     {
         if flags.all.is_set() {
             store.lock.election.unset();

@@ -143,6 +143,13 @@ async fn try_access(
         .boxed()
     });
     let ((endpoint, observed), _) = found.require(Topic::Read, select_ok(reads.collect::<Vec<_>>()).await)?;
+    // This comes first, because a user of named locks may lack the election's permissions.
+    let other = key.in_other_layout().locks_prefix();
+    let read = dry_run(endpoint, &TxnOp::get(other.as_str(), Some(GetOptions::new().with_prefix())), request).await;
+    if read.is_err_and(|error| error.kind == CallErrorKind::PermissionDenied) {
+        let harm = "a named lock could have a holder with --lock etcd and another with --lock queue";
+        found.warn(Topic::Read, format!("may not read the prefix {other}, so {harm}; grant that to the user's role"));
+    }
     let advise = |error| format!("{}; or correct --election and --namespace", store_error(&error, lock));
     let observed = found.require(Topic::Read, observed.map_err(advise))?;
     found.pass(Topic::Read, format!("may read {lock} and its candidates"));
@@ -168,12 +175,6 @@ async fn try_access(
                 found.pass(Topic::Write, format!("may write {name}"));
             }
         }
-    }
-    let other = key.in_other_layout().locks_prefix();
-    let read = dry_run(endpoint, &TxnOp::get(other.as_str(), Some(GetOptions::new().with_prefix())), request).await;
-    if read.is_err_and(|error| error.kind == CallErrorKind::PermissionDenied) {
-        let harm = "a named lock could have a holder with --lock etcd and another with --lock queue";
-        found.warn(Topic::Read, format!("may not read the prefix {other}, so {harm}; grant that to the user's role"));
     }
     Some(())
 }

@@ -204,8 +204,8 @@ pub const SMALL: &[Bound] = &[
     ROW,
     ETCD,
     DEAF,
-    Bound { name: "row-deaf", kind: ROW.kind, ..DEAF },
-    Bound { name: "etcd-deaf", kind: ETCD.kind, ..DEAF },
+    Bound { name: "row-deaf", controls: &[], kind: ROW.kind, ..DEAF },
+    Bound { name: "etcd-deaf", controls: &[], kind: ETCD.kind, ..DEAF },
     Bound {
         name: "two-standbys",
         controls: &[Protection::AnyPromiseCounts],

@@ -63,7 +63,9 @@ impl RecordLock {
     /// Whether a leader must renew at once, because the record does not say what it wants the standbys to know.
     pub(super) fn has_outdated_note(&self) -> bool {
         let term = self.observed.record().and_then(|record| record.term());
-        let lacks_fields = term.is_some_and(|term| term.priority.is_none());
+        let is_slow = self.settings.timings.slow_keepalive_interval().is_some();
+        let lacks_fields =
+            term.is_some_and(|term| term.priority.is_none() || (is_slow && term.keepalive_interval.is_none()));
         self.link.leading_term().is_some()
             && (lacks_fields || self.noted_successor() != self.successor_to_write().as_ref())
     }

@@ -218,6 +218,17 @@ fn the_leader_asks_a_higher_standby_after_the_wait_which_a_restart_begins_again(
     assert_eq!(stage.last_reason(), Some(Reason::Outranked));
 }
 
+/// `force-release` would otherwise watch too briefly.
+#[test]
+fn a_slow_renewal_interval_is_noted_again_at_once() {
+    let (lease_ttl, keepalive_interval) = (Some(Duration::from_secs(60)), Some(Duration::from_secs(40)));
+    let timings = Timings::new(TimingsRequest { lease_ttl, keepalive_interval, ..TimingsRequest::default() }).unwrap();
+    let mut stage = leader(Settings { timings, ..settings() }, &[]);
+    stage.api.edit(|object| object.note.term.as_mut().unwrap().keepalive_interval = None);
+    stage.catch_up();
+    assert_eq!(stage.api.object().term().unwrap().keepalive_interval, keepalive_interval);
+}
+
 #[test]
 fn the_leader_writes_its_address_again_when_an_older_standby_has_dropped_it() {
     let address = Some(Address::new("me:1", Protocol::Http));

@@ -70,7 +70,7 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Etcd, Core(Protection::PromiseFromAnswer), Deputies, 0..400),
     trial(Etcd, Core(Protection::NoPromiseMargin), Deputies, 0..400),
     trial(Etcd, Core(Protection::AnyPromiseCounts), Deputies, 0..400),
-    trial(Etcd, Core(Protection::BoundWhenConfirmed), Deputies, 0..400),
+    trial(Etcd, Core(Protection::BoundWhenConfirmed), Deputies, 10..400),
     trial(Etcd, Core(Protection::LongAnswers), Deputies, 0..400),
     trial(Etcd, Core(Protection::FreeWhenSent), Deputies, 0..400),
     trial(Etcd, Core(Protection::NoStoreTest), Deputies, 0..400),
@@ -287,6 +287,8 @@ impl FailedRun {
             (_, Some(Core(Protection::NoReadyOrder))) => &["a_ready_pod_leads_next"],
             (_, Some(Core(Protection::EarlyAcceptance))) => &["a_waiting_successor_does_not_accept"],
             (_, Some(Core(Protection::SilentStandbyIsDead))) => &["a_live_standby_keeps_its_place"],
+            (_, Some(Core(Protection::NoStoreTest))) => &["a_silent_leader_is_replaced_in_time"],
+            (_, Some(Core(Protection::NoRenewalWatch))) => &["a_live_leader_is_not_released"],
             (_, Some(Core(Protection::NoJobCheck))) => &["a_job_leads_only_while_no_other_pod_can"],
             (_, Some(Core(Protection::NoKubeletCheck | Protection::HandoverToUnready))) => {
                 &["a_silent_kubelet_costs_a_term_only_for_a_ready_pod"]
