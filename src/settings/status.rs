@@ -13,6 +13,8 @@ use crate::stores::settings::StoreFlags;
 
 /// For each server. It includes the connection, TLS and the slow hash of a password, across a network.
 pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(3);
+/// A sidecar that reads its store can wait 4 s for one server, and then still try another.
+const SIDECARS_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) const FORMATS: [(&str, StatusFormat); 2] = [("table", StatusFormat::Table), ("json", StatusFormat::Json)];
 
@@ -35,7 +37,8 @@ flags! {
         /// changes. JSON output has one line for each status
         watch: Flag<bool> = Takes::nothing().with(|it| it.short('w')),
         api: ApiFlags,
-        /// How long to wait for a response [default: 1s for a sidecar, 3s where the store must be read]
+        /// How long to wait for a response [default: 1s for a sidecar, 5s if it reads its store, 3s for each server of a
+        /// store]
         timeout: Flag<Duration> = Takes::duration(),
         store: StoreFlags,
     }
@@ -138,7 +141,7 @@ fn parse_source(flags: &StatusFlags, faults: &mut Faults) -> Option<StatusSource
     Some(StatusSource::Sidecar(Box::new(SidecarQuery {
         address: address?,
         timeout: timeout?,
-        store_timeout: if flags.timeout.is_set() { timeout? } else { STORE_TIMEOUT },
+        store_timeout: if flags.timeout.is_set() { timeout? } else { SIDECARS_READ_TIMEOUT },
         lock,
         wanted,
         otherwise,

@@ -15,8 +15,8 @@ use crate::input::HumanDuration;
 use crate::stores::contract::{LockHolder, LockState, Store, StoreError, Survey, Surveyor};
 use crate::timings::Timings;
 
-/// For each server. It leaves `bellwether status` time for a second server.
-const SERVER_TIMEOUT: Duration = Duration::from_secs(2);
+/// For each server. A login to PostgreSQL and the read take about nine round trips.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(4);
 /// For a whole read, including its wait for earlier reads.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// `status --watch` reuses the connection within this time. A database has too few connections to keep one for longer.

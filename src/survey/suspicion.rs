@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use super::reader::StoreReader;
-use super::warning::LONG_WAIT_MIN;
+use super::wait::LONG_WAIT_MIN;
 use crate::election::{NotLeading, Notice, RecordWait, StoreContact, View};
 use crate::ids::Identity;
 use crate::time::Instant;

@@ -4,10 +4,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::election::watch_time;
 use crate::input::{HumanDuration, shell_word};
 use crate::stores::contract::{LockHolder, LockState, RenewalSign};
 use crate::time::WallTime;
 use crate::timestamps::{millis, seconds};
+
+/// A shorter wait is over before a person could end it.
+pub(super) const LONG_WAIT_MIN: Duration = Duration::from_secs(30);
 
 /// A wait for a lock that nobody renews.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -90,10 +94,12 @@ impl LockWait {
         }
     }
 
-    /// The cause, the length of the wait, and the way to end it.
+    /// The cause, the length of the wait, and the way to end it if that would be faster.
     #[must_use]
     pub fn sentences(&self) -> Vec<String> {
-        let remedy = (self.remaining_s != Some(0)).then(|| self.remedy());
+        let interval = Duration::from_millis(self.silence().map_or(0, |silence| silence.renewal_interval_ms));
+        let left = Duration::from_secs(self.remaining_s.unwrap_or(self.lease_s));
+        let remedy = (left >= LONG_WAIT_MIN.max(watch_time(interval))).then(|| self.remedy());
         [self.cause(), self.length()].into_iter().chain(remedy).collect()
     }
 

@@ -8,11 +8,9 @@ use tokio::time::sleep;
 use tracing::{debug, warn};
 
 use super::reader::{StoreReader, StoreReading};
-use super::wait::LockWait;
+use super::wait::{LONG_WAIT_MIN, LockWait};
 use crate::input::printable;
 
-/// A shorter wait is over before a person could end it.
-pub(super) const LONG_WAIT_MIN: Duration = Duration::from_secs(30);
 /// After an outage of the store, a live leader gets this time to renew before it is reported.
 const CONFIRMATION_DELAY: Duration = Duration::from_secs(5);
 /// Stores count in whole seconds, so a silence shows this much later than it begins.

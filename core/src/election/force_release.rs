@@ -14,8 +14,9 @@ use crate::time::{ClockReading, Instant, WallTime};
 /// etcd rounds a remaining TTL down to whole seconds.
 const TTL_STEP: Duration = Duration::from_secs(1);
 
-/// A renewal may be late by half of its interval.
-pub(super) fn watch_time(renewal_interval: Duration) -> Duration {
+/// How long the lock is watched. A renewal may be late by half of its interval.
+#[must_use]
+pub fn watch_time(renewal_interval: Duration) -> Duration {
     renewal_interval * 3 / 2
 }
 

@@ -118,6 +118,10 @@ impl TermLog {
         failures.is_some_and(|(first, count)| count >= PORT_FAILURES_MIN && now.since(first) >= PORT_FAILURE_TIME_MIN)
     }
 
+    pub(super) fn awaits_next_term(&self) -> bool {
+        self.ended.last().is_some_and(|ended| ended.next.is_none())
+    }
+
     pub(super) fn begin(&mut self, now: Instant, leader: KnownLeader, beginning: Beginning) {
         if let Some(last) = self.ended.last_mut() {
             last.next.get_or_insert((now, beginning));

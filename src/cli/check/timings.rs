@@ -77,7 +77,7 @@ fn worst_case(timings: &Timings, kind: LockKind) -> Estimate {
     } else {
         ("all replicas crash and new ones start", for_newcomers)
     };
-    let message = if lease < LONG_LEASE_MIN {
+    let message = if lease < LONG_LEASE_MIN || kind == LockKind::Record(RecordKind::Plain) {
         format!("if {event}, nobody leads for {range}")
     } else {
         let way_out = "once the leader is surely dead, bellwether force-release ends the wait";

@@ -10,7 +10,7 @@ use super::exit::Exit;
 use super::output::{fail, print};
 use super::running_sidecar::RunningSidecar;
 use crate::clock;
-use crate::election::{BlockingLock, RecordKind, RenewalWatch, WatchVerdict};
+use crate::election::{BlockingLock, RecordKind, RenewalWatch, WatchVerdict, watch_time};
 use crate::heartbeat::{PortState, probe};
 use crate::input::{ConfigFault, HumanDuration, printable, shell_word};
 use crate::settings::{ForceReleaseConfig, ForceReleaseFlags};
@@ -185,7 +185,8 @@ fn renewal_interval(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Op
     };
     let interval = holder.and_then(LockHolder::renewal_interval).or_else(of_released_row).unwrap_or(LEASE_TTL_DEFAULT);
     let interval = whole_seconds(interval.max(config.renewal_interval_min).min(LEASE_TTL_MAX));
-    say(&format!("Watching the lock for a renewal, assuming that a live leader renews at least every {interval}."));
+    let time = whole_seconds(watch_time(interval.0));
+    say(&format!("Watching the lock for {time}, assuming that a live leader renews at least every {interval}."));
     interval.0
 }
 

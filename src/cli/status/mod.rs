@@ -100,11 +100,10 @@ pub async fn run(flags: &StatusFlags) -> Result<Exit, Vec<ConfigFault>> {
     Ok(if requires_leader && !has_leader { Exit::No } else { Exit::Done })
 }
 
-/// In a sidecar's container, variables name the election, but the sidecar's arguments may choose its store.
+/// A read of the store needs no flags beside a sidecar.
 fn with_store_of_sidecar(flags: &StatusFlags) -> StatusFlags {
     let mut flags = flags.clone();
     if (flags.all.is_set() || flags.from.text() == Some("store"))
-        && flags.store.lock.election.is_set()
         && let Some(RunningSidecar { mut store, .. }) = RunningSidecar::unless(&flags.store)
     {
         if flags.all.is_set() {

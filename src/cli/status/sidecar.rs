@@ -25,11 +25,12 @@ async fn ask_sidecar(address: &ApiAddress, timeout: Duration, store_timeout: Dur
     ensure!(answer.status == StatusCode::OK, "{address} answered {} to GET /status; is that a sidecar?", answer.status);
     let body: SidecarStatus = serde_json::from_str(&answer.body)
         .with_context(|| format!("{address} did not answer with a sidecar's status"))?;
+    let has_store = body.contact() != Some("unreachable");
+    let timeout = if has_store { store_timeout } else { timeout };
     // Locks on Leases need rights that most sidecars lack, and the API server records each refusal.
     let (uses_locks, is_lease) = (body.uses_locks, body.etcd.is_none() && body.lock.is_none());
     let locks = OptionFuture::from((uses_locks || !is_lease).then(|| locks::of_sidecar(address, "locks", timeout)));
-    let stored =
-        OptionFuture::from((body.contact() != Some("unreachable")).then(|| ask_for_stored(address, store_timeout)));
+    let stored = OptionFuture::from(has_store.then(|| ask_for_stored(address, timeout)));
     let (jobs, locks, stored) = tokio::join!(jobs::of_sidecar(address, timeout), locks, stored);
     let is_store_read = matches!(stored, Some(Ok(Some(_))));
     let mut report = match stored {

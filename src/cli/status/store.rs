@@ -17,6 +17,7 @@ use crate::time::WallTime;
 /// A sidecar that may not lead writes nothing, so the store cannot tell these causes apart.
 const NO_CANDIDATE: &str = "no replica claims the lock: no sidecar runs, every application fails --app-health, or the sidecars \
                             cannot write to this store; bellwether status beside a sidecar shows its reason";
+const ONLY_JOBS_OR_LOCKS: &str = "jobs and named locks need no leader; if you expect one, bellwether status beside a sidecar shows why it does not lead";
 const OTHER_NAME: &str =
     "or the sidecars use another --election, --namespace, --lock or store; --all lists the elections of this store";
 
@@ -63,10 +64,9 @@ pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<S
     report.add_locks(locks::of_store("locks", holders));
     // `bellwether lock` needs no candidate.
     report.missing &= report.locks.is_empty() && report.shards.is_empty();
+    let why = if report.jobs.is_empty() && report.locks.is_empty() { NO_CANDIDATE } else { ONLY_JOBS_OR_LOCKS };
     let has_candidates = report.candidates_total.is_some_and(|total| total > 0);
-    report
-        .notes
-        .extend((report.leader.is_none() && !has_candidates && report.wait.is_none()).then(|| NO_CANDIDATE.to_owned()));
+    report.notes.extend((report.leader.is_none() && !has_candidates && report.wait.is_none()).then(|| why.to_owned()));
     report.notes.extend(report.missing.then(|| OTHER_NAME.to_owned()));
     report.warnings.extend(warnings);
     report.notes.extend(notes);

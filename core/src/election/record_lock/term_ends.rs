@@ -28,8 +28,10 @@ pub(super) struct LastRenewal {
     written_at: Instant,
     /// When the last read was sent that showed no newer write.
     confirmed_at: Instant,
-    /// The store may have lost later writes.
+    /// An old record has not shown this term.
     is_doubtful: bool,
+    /// When the wait ends, if the term's record is old.
+    old_until: Option<Instant>,
 }
 
 /// The first sight of a record without the term.
@@ -57,12 +59,17 @@ impl Change<'_> {
 impl RecordLock {
     /// Must be called after each sight of the record.
     pub(super) fn follow_term(&mut self, now: ClockReading, source: Source) {
-        if self.observed.is_old() {
-            return self.last_renewal.iter_mut().for_each(|last| last.is_doubtful = true);
+        let leader = self.observed.record().and_then(|record| self.leader_of(record));
+        let old_until = self.observed.free_from().filter(|_| self.observed.is_old());
+        // An old record proves no change of the term. It only tells a new process which term it waits for.
+        if old_until.is_some() && (self.last_renewal.is_some() || self.terms.awaits_next_term()) {
+            if let Some(last) = &mut self.last_renewal {
+                (last.old_until, last.is_doubtful) = (old_until, Some(&last.leader) != leader.as_ref());
+            }
+            return;
         }
         let is_watched =
             (source != Source::Answer || self.reads.is_notified()) && self.terms.is_present_since(now.boot);
-        let leader = self.observed.record().and_then(|record| self.leader_of(record));
         if let Some(last) = self.last_renewal.take_if(|last| Some(&last.leader) != leader.as_ref()) {
             self.end_term(now.boot, &last, source, is_watched);
         }
@@ -86,6 +93,7 @@ impl RecordLock {
             written_at,
             confirmed_at: written_at,
             is_doubtful: false,
+            old_until,
         }));
     }
 
@@ -103,6 +111,8 @@ impl RecordLock {
         let (alive_at, over_at) = match how {
             TermEnd::Released if is_free && is_watched => (now, now),
             TermEnd::Released => (last.confirmed_at, now),
+            // The store may have lost a later renewal.
+            TermEnd::Expired if last.old_until.is_some() => (last.written_at, now),
             TermEnd::Expired => {
                 (last.written_at, self.death_of(last).unwrap_or_else(|| last.seen_at.after(self.lease_of(last))))
             }
@@ -115,6 +125,14 @@ impl RecordLock {
     /// The record has the next holder, and this candidate has not seen it free.
     fn how_replaced(&self, change: Change<'_>) -> TermEnd {
         let Change { now, last, record, source, is_watched } = change;
+        if let Some(until) = last.old_until {
+            let is_at_its_end = now.after(EXPIRY_TOLERANCE) >= until && self.terms.is_present_since(now);
+            return if is_at_its_end || record.holder() == Some(&self.me) {
+                TermEnd::Expired
+            } else {
+                TermEnd::Unknown
+            };
+        }
         if record.holder() == last.record.holder() {
             return TermEnd::Unknown;
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Dismissal, Effect, HeartbeatEffect, LockKind, NotLeading, Notice, PING_INTERVAL, PublicState,
+    Dismissal, Effect, HeartbeatEffect, LockKind, NotLeading, Notice, PING_INTERVAL, PublicState, TermEnd,
 };
 
 use super::stage::{A, B, C, CALL_DELAY, ETCD, K, LEASE, M, MOMENT, P, ROW, SESSION, STORES, Stage, T};
@@ -164,6 +164,8 @@ fn after_a_restart_of_postgres_that_takes_a_whole_lease_more() {
     let mut stage = without_store_and_deputy(Stage::with_standbys(ROW, 2));
     stage.start_store();
     assert!(stage.live_until(T + P, has_leader).expect("the wait for an old row ends") >= T);
+    let successor = &stage.replicas[stage.leader().unwrap()];
+    assert!(successor.has_told(|it| matches!(it, Notice::TermEnded { how: TermEnd::Expired, .. })));
 }
 
 #[test]
