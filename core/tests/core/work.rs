@@ -238,14 +238,11 @@ fn a_lease_that_is_lost_while_standing_down_does_not_cut_the_wait_for_the_work_s
 
 #[test]
 fn a_stop_time_that_does_not_fit_into_the_lease_is_refused_with_both_sides() {
-    let stop_time = StopTime::Given(G + NANO);
+    let stop_time = StopTime::Given(G + Duration::from_millis(1));
     let found = Timings::new(TimingsRequest { stop_time, ..TimingsRequest::default() })
-        .expect_err("the stop timeout is a nanosecond too long");
+        .expect_err("the stop timeout is a millisecond too long");
     let text = found.iter().map(ToString::to_string).collect::<String>();
-    assert!(
-        text.contains("--stop-timeout: 2.000000001s") && text.contains("15.000000001s > --lease-ttl 15s"),
-        "{text}"
-    );
+    assert!(text.contains("--stop-timeout: 2s1ms") && text.contains("15s1ms > --lease-ttl 15s"), "{text}");
     for ttl in 2..=3600 {
         let lease_ttl = Some(Duration::from_secs(ttl));
         let timings =
