@@ -56,6 +56,12 @@ async fn releases_only_a_dead_leader(lock: Lock, standbys_program: &Path) -> Res
     ends_with(store, OF_ONE, 1, if lock == Lock::File { "Stop them" } else { "the lock was renewed" })?;
     if lock == Lock::Queue {
         ends_with(store, &[OF_ONE, &["--keepalive-interval", "40s"]].concat(), 1, "at least every 40s")?;
+        let slow =
+            store.sidecar(PROGRAM, "slow").with(&["--never-lead", "--lease-ttl", "1m", "--keepalive-interval", "30s"]);
+        let _beside =
+            Sidecar::start(&slow.with_env("BELLWETHER_ELECTION", "test").with_env("BELLWETHER_IDENTITY", "slow"))?;
+        let said = command(store, OF_ONE).env("BELLWETHER_IDENTITY", "slow").output()?.stdout;
+        ensure!(String::from_utf8(said)?.contains("at least every 30s"));
     }
     ensure!(leader.wait_until_leading()? == term);
 

@@ -12,7 +12,7 @@ use super::running_sidecar::RunningSidecar;
 use crate::clock;
 use crate::election::{BlockingLock, RecordKind, RenewalWatch, WatchVerdict, watch_time};
 use crate::heartbeat::{PortState, probe};
-use crate::input::{ConfigFault, HumanDuration, printable, shell_word};
+use crate::input::{ConfigFault, Faults, HumanDuration, printable, shell_word};
 use crate::settings::{ForceReleaseConfig, ForceReleaseFlags};
 use crate::stores::contract::{LockHolder, StoreError};
 use crate::timings::{LEASE_TTL_DEFAULT, LEASE_TTL_MAX, default_keepalive_interval};
@@ -58,15 +58,20 @@ impl From<StoreError> for Refusal {
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &ForceReleaseFlags) -> Result<Exit, Vec<ConfigFault>> {
-    let mut flags = flags.clone();
-    if let Some(sidecar) = RunningSidecar::unless(&flags.store) {
-        flags.store = sidecar.store;
-        if !flags.keepalive_interval.is_typed() {
-            flags.keepalive_interval = sidecar.flags.timings.keepalive_interval;
-        }
-    }
-    let config = ForceReleaseConfig::parse(&flags)?;
+    let store = RunningSidecar::unless(&flags.store).map_or_else(|| flags.store.clone(), |sidecar| sidecar.store);
+    let mut config = ForceReleaseConfig::parse(&ForceReleaseFlags { store, ..flags.clone() })?;
+    let of_sidecars = interval_of_sidecars(&config.store.description().election.name);
+    config.renewal_interval_min = config.renewal_interval_min.max(of_sidecars);
     Ok(force_release(&config).await.map_or_else(|Refusal(exit, why)| fail(exit, printable(&why)), |()| Exit::Done))
+}
+
+/// Replicas usually have the same flags, so the sidecars here show how rarely the holder may renew.
+fn interval_of_sidecars(election: &str) -> Duration {
+    let sidecars = RunningSidecar::all(&[]).into_iter().filter(|it| it.store.lock.election.text() == Some(election));
+    sidecars
+        .filter_map(|it| Faults::default().read(&it.flags.timings.keepalive_interval).ok()?)
+        .max()
+        .unwrap_or_default()
 }
 
 fn say(line: &str) {
@@ -174,7 +179,7 @@ fn renewal_interval(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Op
         && holder.is_some_and(|holder| holder.has_gone)
         && let Some(validity) = record.term().and_then(|term| term.answer_validity)
     {
-        // The process has ended, so the watch only has to outlast its last response.
+        say("The process has ended. Waiting until its last response has expired.");
         return validity.min(LEASE_TTL_MAX);
     }
     let of_released_row = || {

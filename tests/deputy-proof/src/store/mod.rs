@@ -61,7 +61,6 @@ pub(crate) struct Watch {
 
 /// It is known by the writes and failovers that it has had.
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "each value is behind a pointer")]
 pub(crate) enum Store {
     Record(Record),
     Etcd(Etcd),
