@@ -221,6 +221,8 @@ mod slow {
     async fn a_leader_that_receives_nothing_is_replaced(lock: Lock) -> Result<()> {
         let (mut election, to_store) = three_with_a_proxy(lock).await?;
         let (lead, _) = election.leader_and_deputy()?;
+        // A request that is still under way would hold back the dismissal.
+        wait_until(Moment::now().after(Duration::from_secs(2)));
         to_store.set(Direction::ToClient, Flow::Silent);
         election.ports["a"].set(Direction::ToServer, Flow::Silent);
         election.group.wait_for_next_term(&lead)?;
