@@ -32,12 +32,14 @@ API_SERVER_TABLE = "The API server"
 # The labels that Prometheus adds to every series, and the series that Prometheus makes itself.
 TARGET_LABELS = {"namespace", "pod", "container", "job", "instance"}
 PROMETHEUS_OWN = {"ALERTS": {"alertname", "alertstate", "severity", "election"} | TARGET_LABELS}
+# The series that the rules read from Prometheus and kube-state-metrics. They have no election, so the charts narrow them by namespace.
+FOREIGN = dict.fromkeys(("up", "kube_deployment_spec_replicas", "kube_statefulset_replicas"), TARGET_LABELS)
+# The series that the charts record for their own election.
+ANNOUNCED = {"bellwether:election_expected:info": {"namespace", "election", "workload"}}
 # The labels that our registry adds to every series.
 EVERYWHERE = {"election"}
 
 KEYWORDS = {"and", "or", "unless", "by", "without", "on", "ignoring", "group_left", "group_right", "offset", "bool", "inf", "nan"}
-# Every selector has this text. The chart replaces it to limit the rules to one release.
-SCOPE = 'election!=""'
 
 
 # The text of each file, by its path in the repository.
@@ -179,7 +181,7 @@ def check_rules(files: Files, page: dict[str, Metric], series: Series, values: s
     rules = [rule for group in yaml.safe_load(files[RULES])["groups"] for rule in group["rules"]]
     alerts = {rule["alert"]: rule for rule in rules if "alert" in rule}
     records = {rule["record"]: rule["expr"] for rule in rules if "record" in rule}
-    series = series | dict.fromkeys(records, EVERYWHERE | TARGET_LABELS | {"job_name"})
+    series = series | FOREIGN | ANNOUNCED | dict.fromkeys(records, EVERYWHERE | TARGET_LABELS | {"job_name"})
     used: dict[str, set[str]] = {name: set() for name in page}
     for alert, rule in alerts.items():
         where = f"{RULES}, {alert}"
@@ -187,8 +189,9 @@ def check_rules(files: Files, page: dict[str, Metric], series: Series, values: s
         for name, matchers in check_expr(where, with_records, series, values, faults):
             base = name if name in page else re.sub(r"_(bucket|sum|count)$", "", name)
             used.get(base, set()).add(alert)
-            if name in series and ("election", "!=", "") not in matchers:
-                faults.add(where, f"{name} lacks the matcher {SCOPE}, by which the chart narrows it to a release")
+            scope = "namespace" if name in FOREIGN else "election"
+            if name in series and (scope, "!=", "") not in matchers:
+                faults.add(where, f'{name} lacks the matcher {scope}!="", by which the chart narrows it to a release')
         for name in re.findall(r"\b((?:bellwether|leader_election|process)_\w+)", yaml.safe_dump(rule, width=sys.maxsize)):
             if name not in series:
                 faults.add(where, f"{name} is not a metric of the sidecar")

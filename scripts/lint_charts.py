@@ -15,6 +15,7 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
+import chart_monitoring
 import chart_values
 import yaml
 from validate_manifests import validate
@@ -71,6 +72,7 @@ def copy_sources(to: Path) -> Path:
 
 def generate(root: Path) -> Findings:
     chart_values.write(root)
+    chart_monitoring.write(root)
     yield from fails("scripts/render-manifests.sh", root)
 
 

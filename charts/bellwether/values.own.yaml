@@ -243,31 +243,3 @@ service:
     publishNotReadyAddresses: true
     # -- Annotations of the headless Service
     annotations: {}
-
-metrics:
-  prometheusRule:
-    # -- Create a PrometheusRule with Bellwether's alerts. Needs the CRDs of the Prometheus Operator
-    enabled: false
-    # -- Labels by which Prometheus selects the PrometheusRule
-    labels: {}
-    # -- Annotations of the PrometheusRule
-    annotations: {}
-    # -- Which elections the alerts cover: this release's (`election`), those in its namespace (`namespace`) or every one (`all`)
-    # To avoid duplicate alerts, enable the rules in only one release per namespace with `namespace`, and in only one release per
-    # Prometheus with `all`.
-    scope: election
-    # -- Names of the alerts to leave out, such as `[BellwetherNoDeputy]`
-    disabled: []
-    # -- Additional labels for every alert, such as `team`. A `severity` label here replaces the severity of every alert
-    alertLabels: {}
-    # -- URL at which you host the directory `docs/runbooks`, with a trailing slash. Each alert links to its runbook below this URL
-    # If empty, the links are relative and cannot be opened.
-    runbookUrlPrefix: ""
-  dashboard:
-    # -- Create a ConfigMap with a Grafana dashboard
-    enabled: false
-    # -- Labels by which Grafana discovers the dashboard's ConfigMap
-    labels:
-      grafana_dashboard: "1"
-    # -- Annotations of the dashboard's ConfigMap
-    annotations: {}

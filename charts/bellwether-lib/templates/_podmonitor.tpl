@@ -8,10 +8,7 @@ metadata:
   name: {{ $settings.name | quote }}
   namespace: {{ $settings.namespace | quote }}
   labels:
-    {{- include "bellwether.labels" . | nindent 4 }}
-    {{- with $monitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- mergeOverwrite (include "bellwether.labels" . | fromYaml) ($monitor.labels | default dict) | toYaml | nindent 4 }}
   {{- with $monitor.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

@@ -1,5 +1,5 @@
-# Alerts for every election that this Prometheus scrapes. You can load this rules file as it is. The chart can also install it as a
-# PrometheusRule (metrics.prometheusRule.enabled), and limits it to one release by replacing the matcher election!="".
+# Alerts for every election that this Prometheus scrapes. You can load this rules file as it is. Both charts can also install it as a
+# PrometheusRule (metrics.prometheusRule.enabled), and limit it to one release by replacing the matchers that end in !="".
 # scripts/check-rules.sh runs the tests in tests/*.yaml. Each alert has a page in docs/runbooks/.
 #
 # The expressions take this into account:
@@ -106,6 +106,37 @@ groups:
             minutes. Either the pods are deleted or crash, or Prometheus cannot reach them. Until this is over, the other alerts of
             this election cannot fire.
           runbook_url: docs/runbooks/BellwetherElectionVanished.md
+
+      # An election that was never scraped has no metrics, so two other signs show that it exists. The charts announce their election with a
+      # recording rule, which does not count while kube-state-metrics reports that the workload is scaled to zero. And a PodMonitor's
+      # targets have the series `up`, whose job ends in the PodMonitor's name, which by default is the election's.
+      # The range and the wait add up to the hour that BellwetherElectionVanished covers. The wait also gives the first pods time to start.
+      - alert: BellwetherNotScraped
+        expr: |
+          group by (namespace, election) (
+            bellwether:election_expected:info{election!=""}
+            unless on (namespace, election)
+            present_over_time(bellwether_leading{election!=""}[50m])
+            unless on (namespace, workload)
+            label_replace(kube_deployment_spec_replicas{namespace!=""} == 0, "workload", "$1", "deployment", "(.+)")
+            unless on (namespace, workload)
+            label_replace(kube_statefulset_replicas{namespace!=""} == 0, "workload", "$1", "statefulset", "(.+)")
+          )
+          or
+          group by (namespace, election) (
+            label_replace(up{container="bellwether",namespace!="",job!=""} == 0, "election", "$1", "job", "(?:.*/)?(.+)")
+            unless on (namespace, job)
+            present_over_time(bellwether_leading{election!=""}[50m])
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Prometheus does not scrape any sidecar of {{ $labels.namespace }}/{{ $labels.election }}.
+          description: >-
+            {{ $labels.namespace }}/{{ $labels.election }} should have sidecars, but Prometheus has not discovered them or cannot reach
+            them, or they do not run. The other alerts of this election cannot fire.
+          runbook_url: docs/runbooks/BellwetherNotScraped.md
 
       # More terms have begun than there were sidecars. A rolling update causes at most one handover per pod (as that of a StatefulSet
       # does, see docs/kubernetes-pods.md), and each new pod counts as one more sidecar. Rounded, because increase() extrapolates.
