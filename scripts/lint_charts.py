@@ -194,7 +194,11 @@ def collect_manifests(to: Path) -> Findings:
     to.mkdir()
     kustomizations = {file.parent: load(file) for file in repository_files("*kustomization.yaml")}
     used = {(folder / part).resolve() for folder, content in kustomizations.items() for part in content.get("components", [])}
+    transformers = {os.path.normpath(folder / part) for folder, content in kustomizations.items()
+                    for part in content.get("transformers", [])}
     for folder, content in kustomizations.items():
+        if str(folder) in transformers:
+            continue
         if content.get("kind") != "Component":
             yield from fails("kubectl", "kustomize", folder, "--output", to / f"{'-'.join(folder.parts)}.yaml")
         elif folder.resolve() not in used:

@@ -74,6 +74,16 @@ policy() {
     sed -e '/^  policyName: leases\./,$ s/{key: bellwether.dev\/election,/{key: bellwether.dev\/lease,/'
 }
 
+# Kustomize cannot write names into the alerts' expressions, so users replace two placeholders. These are in upper case, which
+# the API server refuses in a name.
+monitoring() {
+  render the-election --set workload.kind=None,election.name=the-election,lock.kind=lease \
+    --set 'metrics.podMonitor.enabled=true,metrics.podMonitor.labels.release=prometheus' \
+    --set 'metrics.prometheusRule.enabled=true,metrics.prometheusRule.labels.release=prometheus' \
+    --show-only templates/podmonitor.yaml --show-only templates/monitoring-prometheusrule.yaml |
+    sed -E -e "s/: (the-election|$namespace)\$/: \"\\1\"/" -e "s/$namespace/NAMESPACE/g" -e 's/the-election/WORKLOAD/g'
+}
+
 # write FILE COMMENT: writes the comment and the manifest from stdin. Fails if the manifest still has a placeholder.
 write() {
   local file=$1 comment=$2 text
@@ -119,6 +129,8 @@ create. Replace the poller with your containers.
   kubectl get lease --namespace NAMESPACE lease-bellwether'"$warning, and create any Lease there."
   render example --set fullnameOverride=example --show-only templates/etcd-trial.yaml | without_namespace |
     write examples/etcd/etcd.yaml 'One etcd member, only for trying things out.'
+  monitoring | write monitoring.yaml 'A PodMonitor and the alerts for the workload WORKLOAD in the namespace NAMESPACE. They need the Prometheus Operator.
+"Alerts" in docs/add-to-a-workload.md has the command that fills in both names.'
   policy | write policy.yaml 'Limits what a sidecar may change in pods: only the role label, the term annotation, and its own lock label and deletion cost, and
 only on pods of its election. It may set the leader value only on its own pod. Without the policy, the right to patch pods includes their
 images. If the lock is a Lease, a second policy limits which Lease the sidecar may write, with which labels and of what size.

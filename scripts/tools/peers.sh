@@ -13,10 +13,12 @@ fill_minio() {
 
 fill_etcdctl() { unpack_debs "$1" etcd-client && "$1/usr/bin/etcdctl" version >/dev/null; }
 
+find_etcdctl() { type -P etcdctl >/dev/null || cached "etcdctl-$(release)/usr/bin" fill_etcdctl || missing etcdctl; }
+
 # Prints folders for the PATH, one per line.
 find_peers() {
   cached "minio-$minio/minio-server/bin" fill_minio || return 1
-  type -P etcdctl >/dev/null || cached "etcdctl-$(release)/usr/bin" fill_etcdctl || missing etcdctl || return 1
+  find_etcdctl || return 1
   debian_program_if_missing curl && debian_program_if_missing haproxy || return 1
   # Another program of this name has other flags.
   [[ $(arping -V 2>/dev/null) == *iputils* ]] || debian_program arping iputils-arping

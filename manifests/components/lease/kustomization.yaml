@@ -12,9 +12,9 @@ resources:
 patches:
   - path: sidecar.yaml
     target: {group: apps, kind: Deployment|StatefulSet}
-  # This strategic merge puts the sidecar first in the list again.
-  - path: last-init-container.yaml
-    target: {group: apps, kind: Deployment|StatefulSet}
+
+transformers:
+  - ../sidecar/last-init-container
 
 replacements:
   # The Lease's name is <workload>-lock. If it were only the workload's name, kustomize could mistake the name in the Role for that of a

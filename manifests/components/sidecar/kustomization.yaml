@@ -19,12 +19,12 @@ patches:
   # A strategic merge creates missing lists, but it puts a new init container first.
   - path: sidecar.yaml
     target: {group: apps, kind: Deployment|StatefulSet}
-  # The sidecar must be last: the other init containers end before it starts, and it ends after the application.
-  - path: last-init-container.yaml
-    target: {group: apps, kind: Deployment|StatefulSet}
   # A replacement keeps the type of a field that exists. In a new field, a name such as 1234 would become a number.
   - patch: "{apiVersion: v1, kind: ServiceAccount, metadata: {name: any, labels: {bellwether.dev/election: WORKLOAD}}}"
     target: {kind: ServiceAccount}
+
+transformers:
+  - last-init-container
 
 replacements:
   # The election and all objects get their names from the workload.

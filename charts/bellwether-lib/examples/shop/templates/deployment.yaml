@@ -23,6 +23,10 @@ spec:
     spec:
       # The service account, without a mounted token, and enough time to release the lock.
       {{- include "bellwether.podSpec" $bellwether | nindent 6 }}
+      {{- with include "bellwether.nodeSpread" $bellwether }}
+      topologySpreadConstraints:
+        {{- . | nindent 8 }}
+      {{- end }}
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
