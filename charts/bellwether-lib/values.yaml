@@ -316,6 +316,9 @@ rbac:
   # These are get, list, watch, update and delete on every Lease in the namespace: docs/kubernetes-rights.md#named-locks. The admission
   # policy limits writes and deletions to the Leases of this election. With other stores, no RBAC permissions are needed.
   locks: false
+  # -- Also allow events in the API group `events.k8s.io`, which only older sidecar images need: `true`, `false` or `auto`
+  # The built-in role `admin` may not grant this. `auto` grants it if `admissionPolicy.enabled` is true, or if the installed Role has it.
+  eventsApiGroup: auto
   # -- Other service accounts in this namespace to bind to the sidecar's Role. The account `default` is not allowed
   # Use this for workloads that this release does not create.
   serviceAccounts: []

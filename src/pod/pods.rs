@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use k8s_openapi::api::core::v1::Pod as ApiPod;
+use k8s_openapi::api::core::v1::{Event as CoreEvent, Pod as ApiPod};
 use k8s_openapi::api::events::v1::Event;
 use kube::Api;
 use kube::api::{ListParams, PartialObjectMeta, Patch, PatchParams, PostParams};
@@ -210,13 +210,24 @@ impl Pods {
         self.read(operation, &done)
     }
 
+    /// Two API groups store the same events, and a Role may allow either. Only the refusal of both is a failure.
     pub(super) async fn create_event(&mut self, event: &Event) -> Result<(), ApiFault> {
         let operation = ApiOperation::Event;
-        let clients = self.clients(operation).await?;
-        let api: Api<Event> = Api::namespaced(clients.calls, self.access.namespace());
+        let client = self.clients(operation).await?.calls;
         let params = PostParams { field_manager: Some(FIELD_MANAGER.into()), dry_run: self.is_dry_run };
-        let created = with_timeout(operation, api.create(&params, event)).await;
-        self.report_result(operation, Selection::Own, created).await.map(drop)
+        let is_forbidden =
+            |result: &Result<(), ApiFault>| result.as_ref().is_err_and(|it| it.code == ApiCode::Forbidden);
+        let core: Api<CoreEvent> = Api::namespaced(client.clone(), self.namespace());
+        let mut created = with_timeout(operation, core.create(&params, &in_core_group(event.clone()))).await.map(drop);
+        if is_forbidden(&created) {
+            let other: Api<Event> = Api::namespaced(client, self.namespace());
+            let second = with_timeout(operation, other.create(&params, event)).await.map(drop);
+            // The first refusal names the group that the advice names. But a full quota is no missing permission.
+            if !is_forbidden(&second) || second.as_ref().is_err_and(ApiFault::is_over_quota) {
+                created = second;
+            }
+        }
+        self.report_result(operation, Selection::Own, created).await
     }
 
     /// Reports a failure, and remembers it to report when the call works again.
@@ -284,6 +295,21 @@ impl Pods {
             Ok(clients) => Ok(clients),
             Err(fault) => Err(self.report_failure(Selection::Own, fault).await),
         }
+    }
+}
+
+fn in_core_group(event: Event) -> CoreEvent {
+    CoreEvent {
+        metadata: event.metadata,
+        action: event.action,
+        event_time: event.event_time,
+        message: event.note,
+        reason: event.reason,
+        involved_object: event.regarding.unwrap_or_default(),
+        reporting_component: event.reporting_controller,
+        reporting_instance: event.reporting_instance,
+        type_: event.type_,
+        ..CoreEvent::default()
     }
 }
 

@@ -2,12 +2,13 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
+use support::check::Checked;
 use support::{Sidecar, wait_for};
 
 use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY};
 
 const PODS: &str = "{apiGroups: [''], resources: [pods], verbs: [get, list, watch, patch]}";
-const EVENTS: &str = "{apiGroups: [events.k8s.io], resources: [events], verbs: [create]}";
+const EVENTS: &str = "{apiGroups: [''], resources: [events], verbs: [create]}";
 
 /// The lines of a sidecar's log that say that a right is missing for this operation.
 pub fn complaints(sidecar: &mut Sidecar, operation: &str) -> Result<Vec<String>> {
@@ -136,5 +137,24 @@ async fn rights_that_are_removed_before_the_pod_ends_cause_no_errors() -> Result
     fixture.grant("[]")?;
     fixture.stop("web-0")?;
     ensure!(complaints(fixture.sidecar("web-0")?, "patch")?.is_empty());
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_permission_for_events_in_either_api_group_is_enough() -> Result<()> {
+    for group in ["events.k8s.io", "''"] {
+        let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
+        fixture.grant(&format!("[{PODS}, {}]", EVENTS.replace("''", group)))?;
+        fixture.join("web-0")?;
+        let pod =
+            ["--kubeconfig", &fixture.kubeconfig("web-0")?, "--namespace", &fixture.namespace, "--identity=web-0"];
+        let store = ["--election=test", "--etcd-endpoints", &fixture.etcd.endpoint()];
+        Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&pod, &store], 0)?.has("ok", "events", "")?;
+        wait_for("the event", || Ok(!fixture.admin().events(&fixture.namespace)?.is_empty()))?;
+        let event = fixture.admin().events(&fixture.namespace)?.remove(0);
+        ensure!(event["note"] == "web-0 became leader" && event["regarding"]["name"] == "web-0", "{event}");
+        ensure!(fixture.errors("web-0", "event", "forbidden")? < 1.0);
+        ensure!(complaints(fixture.sidecar("web-0")?, "event")?.is_empty());
+    }
     Ok(())
 }

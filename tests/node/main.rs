@@ -18,6 +18,7 @@ mod injection;
 mod install;
 mod job_pods;
 mod manual;
+mod namespace_admin;
 mod nodes;
 mod postgres;
 mod requests;

@@ -61,6 +61,21 @@ impl Scenario {
         self
     }
 
+    /// Gives Helm and [`shell`](Self::shell) only the built-in role `admin` in the namespace. [`kubectl`](Self::kubectl)
+    /// and [`client`](Self::client) keep all permissions.
+    pub fn by_a_namespace_admin(self) -> Result<Self> {
+        self.helm.act_as_namespace_admin(&self.server, &self.namespace)?;
+        Ok(self)
+    }
+
+    /// Waits for an event whose note contains these words, and returns the note.
+    pub fn wait_for_event(&self, words: &str) -> Result<String> {
+        self.wait_for(&format!("an event with {words:?}"), || {
+            let events = self.client().events(&self.namespace)?;
+            Ok(events.iter().filter_map(|it| it["note"].as_str()).find(|it| it.contains(words)).map(str::to_owned))
+        })
+    }
+
     pub const fn client(&self) -> &ApiClient {
         self.server.admin()
     }

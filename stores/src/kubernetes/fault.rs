@@ -44,7 +44,7 @@ impl ApiOperation {
         let place = namespace.map_or_else(|| "the pod's namespace".to_owned(), |name| format!("namespace {name}"));
         let label_off = "set --pod-label off";
         let (rule, instead) = match self {
-            Self::Event => (r#"{apiGroups: ["events.k8s.io"], resources: ["events"], verbs: ["create"]}"#, label_off),
+            Self::Event => (r#"{apiGroups: [""], resources: ["events"], verbs: ["create"]}"#, label_off),
             Self::Get
             | Self::List
             | Self::Watch

@@ -23,6 +23,7 @@ use crate::pods::{nothing_was_refused, only_the_sidecar_has_the_token, wait_for_
 
 mod injection;
 mod lock_changes;
+mod namespace_admin;
 
 /// The API versions of the objects that the chart creates.
 const VERSIONS: [&str; 7] = [

@@ -9,7 +9,7 @@ use crate::Wait;
 use crate::process::{Process, logged};
 
 /// The controllers that the tests need. Each one costs watches and memory.
-const CONTROLLERS: [&str; 10] = [
+const CONTROLLERS: [&str; 11] = [
     "deployment-controller",
     "replicaset-controller",
     "statefulset-controller",
@@ -20,6 +20,8 @@ const CONTROLLERS: [&str; 10] = [
     // Deletes objects whose owner was deleted.
     "garbage-collector-controller",
     "namespace-controller",
+    // Fills the built-in role `admin`.
+    "clusterrole-aggregation-controller",
     // Checks the types in a policy's expressions, and writes the result to the policy's status.
     "validatingadmissionpolicy-status-controller",
 ];

@@ -6,9 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
+use serde_json::json;
 use tempfile::TempDir;
 
+use super::credentials::write_kubeconfig;
 use super::{ApiServer, Manifest, helm_binary, kubernetes_binary, manifests};
+use crate::wait_for;
 
 /// The Kubernetes version for rendering without a server. It is the version of the server in these tests.
 const KUBE_VERSION: &str = "1.36.3";
@@ -46,6 +49,25 @@ impl Helm {
         let kubeconfig = home.path().join("kubeconfig");
         fs::copy(server.admin_kubeconfig(), &kubeconfig)?;
         Ok(Self { binary: helm_binary(major)?, kubeconfig, home })
+    }
+
+    /// From now on, Helm and the shell have only the built-in role `admin` in this namespace.
+    ///
+    /// # Errors
+    /// The error from the server.
+    pub fn act_as_namespace_admin(&self, server: &ApiServer, namespace: &str) -> Result<()> {
+        let (admin, team) = (server.admin(), "team");
+        admin.create_service_account(namespace, team)?;
+        let binding = json!({
+            "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": {"name": team},
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "admin"},
+            "subjects": [{"kind": "ServiceAccount", "name": team, "namespace": namespace}],
+        });
+        admin.apply_object(namespace, &binding)?.ok()?;
+        // This permission is aggregated last: from `view` through `edit`.
+        wait_for("the role admin is in force", || admin.may(namespace, team, "list", "", "pods"))?;
+        let user = json!({"token": admin.unbound_token(namespace, team)?});
+        write_kubeconfig(&self.kubeconfig, &server.url(), &server.ca_file(), namespace, &user)
     }
 
     /// Runs a command that must succeed.
