@@ -1603,7 +1603,16 @@ paths:
       summary: Readiness probe, which passes when the listeners are up and the main loop runs
       description: >-
         The result does not depend on who leads, because standbys that are not ready would block a rollout. It does not depend on the
-        store either, because a store outage would then take the application out of service.
+        store either, unless you set `gate`, because a store outage would then take the application out of service.
+      parameters: &readyz_parameters
+        - name: gate
+          in: query
+          description: >-
+            With `rollout`, a new pod is not ready while its sidecar cannot use the store and an older pod leads. The request waits up to
+            3 seconds for the decision. Once the probe has passed, it always passes. Sidecars up to 0.4.0 ignore this parameter.
+          schema:
+            type: string
+            enum: [rollout]
       responses:
         '200':
           description: The sidecar is ready.
@@ -1615,8 +1624,18 @@ paths:
                 ready:
                   value:
                     status: ready
+        '400':
+          description: '`gate` has an unknown value.'
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                unknown_gate:
+                  value:
+                    error: 'gate: "other" is not known; write ?gate=rollout'
         '503':
-          description: The sidecar is still starting.
+          description: The sidecar is still starting, or the gate is closed.
           headers: *plain_headers
           content:
             application/json:
@@ -1628,12 +1647,16 @@ paths:
     head:
       operationId: headReadyz
       summary: The status of `GET /readyz`
+      parameters: *readyz_parameters
       responses:
         '200':
           description: The sidecar is ready.
           headers: *plain_headers
+        '400':
+          description: The same meaning as for GET.
+          headers: *plain_headers
         '503':
-          description: The sidecar is still starting.
+          description: The same meaning as for GET.
           headers: *plain_headers
   /metrics:
     servers: *telemetry

@@ -18,7 +18,9 @@ use tokio::sync::watch;
 use crate::clock;
 use crate::election::{Candidate, Effect, Event, Participation, Settings, View};
 use crate::ids::{Epoch, Identity, PodRevision};
-use crate::stores::contract::{ElectionName, LockAdapter, LockReport, Store, StoreDescription, StoreError};
+use crate::stores::contract::{
+    CheckRequest, ElectionName, LockAdapter, LockReport, Store, StoreDescription, StoreError,
+};
 use crate::time::ClockReading;
 use crate::timings::Timings;
 
@@ -61,6 +63,18 @@ impl ElectionConfig {
     pub fn settings(&self, seed: u64) -> Settings {
         let bare = Settings::bare(self.identity.clone(), self.timings, self.lock().kind(), seed);
         Settings { epoch: self.epoch, pod_revision: self.pod_revision.clone(), part: self.part, ..bare }
+    }
+
+    /// Describes this candidate for a test of its store. `timeout` is for each request.
+    #[must_use]
+    pub fn check_request(&self, timeout: Duration) -> CheckRequest {
+        CheckRequest {
+            identity: self.identity.clone(),
+            epoch: self.epoch,
+            part: self.part,
+            timings: self.timings,
+            timeout,
+        }
     }
 }
 

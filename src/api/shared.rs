@@ -12,6 +12,7 @@ use super::clock::Clock;
 use super::info::SidecarInfo;
 use super::promises::{Promises, ReleaseHold};
 use super::push_slots::PushSlots;
+use super::rollout_probe::RolloutProbe;
 use super::running_jobs::RunningJobs;
 use super::version::{AnswerVersion, ProcessNonce};
 use super::workers::SharedWorkers;
@@ -55,6 +56,7 @@ pub struct Shared {
     /// The time of the driver's last turn, in nanoseconds on the boot clock.
     heartbeat: AtomicU64,
     ready: AtomicBool,
+    rollout_probe: RolloutProbe,
     nonce: ProcessNonce,
     /// Notifies when the version changes. It carries no value, so that no receiver uses an outdated one.
     changes: watch::Sender<()>,
@@ -86,6 +88,7 @@ impl Shared {
             info,
             heartbeat: AtomicU64::new(clock().boot.nanos()),
             ready: AtomicBool::new(false),
+            rollout_probe: RolloutProbe::default(),
             nonce: ProcessNonce::random(),
             changes: watch::Sender::new(()),
             push_slots: PushSlots::new(Arc::clone(&metrics)),
@@ -133,6 +136,12 @@ impl Shared {
     /// The listeners are up and the driver runs: `/readyz` answers 200 from now on.
     pub fn ready(&self) {
         self.ready.store(true, Ordering::Relaxed);
+    }
+
+    /// The state of `/readyz?gate=rollout`.
+    #[must_use]
+    pub const fn rollout_probe(&self) -> &RolloutProbe {
+        &self.rollout_probe
     }
 
     pub(super) fn is_ready(&self) -> bool {

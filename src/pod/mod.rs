@@ -22,6 +22,7 @@ mod metadata;
 mod others;
 mod pods;
 mod report;
+mod rollout;
 mod status;
 
 use std::time::Duration;
@@ -40,6 +41,7 @@ use labeller::Labeller;
 use pods::Pods;
 use report::ReportSender;
 pub use report::{KubernetesReport, PodLife};
+pub(crate) use rollout::{OtherRevisions, TemplateRevision};
 #[cfg(test)]
 pub(crate) use status::InitContainer;
 #[cfg(test)]
@@ -112,6 +114,16 @@ impl PodLabel {
     pub fn warn(&self, note: String) {
         if let Some(running) = &self.0 {
             running.warnings.try_send(PendingEvent::warning(note)).ok();
+        }
+    }
+
+    /// [`warn`](Self::warn) for another task. It does not keep [`finish`](Self::finish) waiting.
+    pub fn warner(&self) -> impl Fn(String) + use<> {
+        let warnings = self.0.as_ref().map(|running| running.warnings.downgrade());
+        move |note| {
+            if let Some(warnings) = warnings.as_ref().and_then(mpsc::WeakSender::upgrade) {
+                warnings.try_send(PendingEvent::warning(note)).ok();
+            }
         }
     }
 

@@ -93,11 +93,11 @@ pub(crate) enum ContainerState {
 }
 
 /// The part of a pod that is read. The rest can be a hundred times as long.
-type PodObject = Object<PodSpec, PodStatus>;
+pub(super) type PodObject = Object<PodSpec, PodStatus>;
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct PodSpec {
+pub(super) struct PodSpec {
     containers: Vec<ContainerSpec>,
     init_containers: Option<Vec<ContainerSpec>>,
     ephemeral_containers: Option<Vec<ContainerSpec>>,
@@ -113,7 +113,7 @@ struct ContainerSpec {
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct PodStatus {
+pub(super) struct PodStatus {
     conditions: Option<Vec<Condition>>,
     container_statuses: Option<Vec<ContainerStatus>>,
 }
@@ -164,7 +164,7 @@ struct Waiting {
 }
 
 impl PodState {
-    fn read(pod: PodObject) -> Self {
+    pub(super) fn read(pod: PodObject) -> Self {
         let PodStatus { conditions, container_statuses } = pod.status.unwrap_or_default();
         let statuses = container_statuses.unwrap_or_default();
         let container = |name: String| {

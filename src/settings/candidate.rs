@@ -13,9 +13,10 @@ flags! {
         /// tokens) can repeat, so stop all sidecars and give them the same, higher epoch. The pair (epoch, term) then
         /// still increases [default: 0]
         epoch: Flag<Epoch> = takes_epoch(),
-        /// The revision of this pod's workload: pass the pod's label pod-template-hash (Deployment) or
-        /// controller-revision-hash (StatefulSet, DaemonSet). Pods of the newest revision are preferred as the next
-        /// leader, so a rolling update usually changes the leader only once or twice [default: unknown]
+        /// The revision of this pod's workload: pass the pod's label pod-template-hash (Deployment),
+        /// controller-revision-hash (StatefulSet, DaemonSet) or rollouts-pod-template-hash (Argo Rollouts). Pods of the
+        /// newest revision are preferred as the next leader, so a rolling update usually changes the leader only once or
+        /// twice [default: unknown]
         pod_revision: Flag<Option<PodRevision>> = Takes::value("TEXT", parse_pod_revision),
     }
 }

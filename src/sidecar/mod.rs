@@ -3,6 +3,7 @@
 mod config;
 mod error;
 mod locks;
+mod rollout_gate;
 mod start;
 pub mod state_dir;
 

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use super::locks::SidecarLocks;
+use super::rollout_gate::RolloutGate;
 use super::state_dir::{BOOT_ID, StateDir};
 use super::{Config, Preference, Process, SidecarError};
 use crate::api::{
@@ -76,10 +77,10 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let app_probes = start_probes(config, &recovery);
     log_start(config, &local_api, &telemetry);
     Reporter::announce_label(&config.pod_label);
-    let mut listeners = JoinSet::new();
-    listeners.spawn(local_api.serve(Arc::clone(&shared)));
-    listeners.spawn(telemetry.serve(Arc::clone(&shared)));
-    listeners.spawn(follow_jobs(Arc::clone(&shared)));
+    let mut listeners = serve(local_api, telemetry, &shared);
+    if let Some(gate) = RolloutGate::new(config, Arc::clone(&shared), state_dir.as_ref()) {
+        listeners.spawn(gate.run(pod_label.warner()));
+    }
     let first_view = Arc::clone(&election.views().borrow());
     let leader_port =
         bound_port.map(|port| port.serve(me.name(), Arc::clone(&shared), &metrics, first_view, port_files));
@@ -105,6 +106,14 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         settled: None,
         state_dir,
     })
+}
+
+fn serve(local_api: BoundServer, telemetry: BoundServer, shared: &Arc<Shared>) -> JoinSet<HttpError> {
+    let mut listeners = JoinSet::new();
+    listeners.spawn(local_api.serve(Arc::clone(shared)));
+    listeners.spawn(telemetry.serve(Arc::clone(shared)));
+    listeners.spawn(follow_jobs(Arc::clone(shared)));
+    listeners
 }
 
 fn watch_holder(me: &ElectionConfig, reader: Arc<StoreReader>, tasks: &mut JoinSet<HttpError>) -> Suspicion {

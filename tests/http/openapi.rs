@@ -291,6 +291,7 @@ impl DocumentedAnswers {
         self.ask_both("/readyz", 503).await?;
         self.sidecar.shared.ready();
         self.ask_both("/readyz", 200).await?;
+        self.ask_both("/readyz?gate=other", 400).await?;
         self.sidecar.shared.heartbeat();
         self.ask_both("/livez", 200).await?;
         advance(Duration::from_secs(11));

@@ -20,6 +20,7 @@ mod other_lock;
 mod pods;
 mod readiness;
 mod rights;
+mod rollout_gate;
 mod starts_and_stops;
 mod watches;
 

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderValue, Response, StatusCode, header};
+use axum::http::{HeaderValue, Response, StatusCode, Uri, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use serde::Serialize;
 
 use super::fallback::{unknown_path, wrong_method};
 use crate::api::config::Compat;
+use crate::api::query::{bad_request, query_pairs, truncated};
 use crate::api::refusal::{Refusal, json};
 use crate::api::shared::Shared;
 
@@ -41,14 +42,22 @@ async fn livez(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refu
     }
 }
 
-/// This must not depend on leading, or rollouts would deadlock. It must not depend on etcd either, or an outage of etcd
-/// would take the application down.
-async fn readyz(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refusal> {
-    if shared.is_ready() {
-        Ok(json(StatusCode::OK, &ProbeBody { status: "ready" }))
-    } else {
-        Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "the sidecar is still starting"))
+/// This must not depend on leading, or rollouts would deadlock. Without the gate it does not depend on the store either,
+/// because the application waits for it to start. The gate is a parameter because older sidecars ignore parameters, so
+/// that one probe works with every image.
+async fn readyz(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response<Body>, Refusal> {
+    let unready = |why| Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why));
+    let gate = query_pairs(&uri).find_map(|(name, value)| (name == "gate").then_some(value));
+    if let Some(unknown) = gate.as_deref().filter(|gate| *gate != "rollout") {
+        return Err(bad_request(format!("gate: {:?} is not known; write ?gate=rollout", truncated(unknown))));
     }
+    if !shared.is_ready() {
+        return unready("the sidecar is still starting");
+    }
+    if gate.is_some() && !shared.rollout_probe().passes().await {
+        return unready("the sidecar cannot use its store yet; its log and the pod's events give the cause");
+    }
+    Ok(json(StatusCode::OK, &ProbeBody { status: "ready" }))
 }
 
 async fn metrics(State(shared): State<Arc<Shared>>) -> Response<Body> {

@@ -51,8 +51,7 @@ pub async fn run(flags: &CheckFlags, matches: &ArgMatches) -> Result<Exit, Vec<C
         return Ok(Exit::Configuration);
     };
     let me = &config.election;
-    let request =
-        CheckRequest { identity: me.identity.clone(), epoch: me.epoch, part: me.part, timings: me.timings, timeout };
+    let request = me.check_request(timeout);
     let (store, label, advertise, health) = tokio::join!(
         check_store(&*me.store, &request),
         Box::pin(check_label(&config.pod_label, &request)),

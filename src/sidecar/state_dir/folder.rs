@@ -1,4 +1,4 @@
-//! The folder: its lock file, and one small file that is read, replaced and removed.
+//! The folder: its lock file, and small files that are read, replaced and removed.
 //!
 //! All access goes through the descriptor of the folder and follows no symbolic link in it. Otherwise another user who
 //! can write to the folder could make this process use a different file.
@@ -20,8 +20,6 @@ use super::StateDirError;
 pub const LOCK_FILE: &str = "lock";
 /// The state that a process saves for the next one.
 pub const STATE_FILE: &str = "state.json";
-/// The name under which `state.json` is written before it is renamed.
-const STATE_FILE_NEW: &str = "state.json.new";
 /// The largest file that is read. It is eight times as large as a state file with the longest names.
 const STATE_FILE_MAX: u64 = 64 << 10;
 
@@ -88,13 +86,13 @@ impl OpenFolder {
         }
     }
 
-    /// The content of the state file; `None`: there is none.
+    /// The content of a file; `None`: there is none.
     ///
     /// # Errors
     /// When the file cannot be read, or this program cannot have written it.
-    pub fn read(&self) -> io::Result<Option<Vec<u8>>> {
+    pub fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
-        let file = match openat(&self.folder, STATE_FILE, flags, Mode::empty()) {
+        let file = match openat(&self.folder, name, flags, Mode::empty()) {
             Ok(file) => File::from(file),
             Err(Errno::ENOENT) => return Ok(None),
             Err(Errno::ELOOP) => return Err(io::Error::other("it is a symbolic link")),
@@ -117,26 +115,26 @@ impl OpenFolder {
         Ok(Some(bytes))
     }
 
-    /// Replaces the state file in one step. If the process dies half way, the old file stays.
+    /// Replaces a file in one step. If the process dies half way, the old file stays.
     ///
     /// The data is not synced to the disk. A crash of the machine may lose it, but the next boot ignores it anyway.
     ///
     /// # Errors
-    /// The error of the file system. The state file is then unchanged.
-    pub fn write(&self, bytes: &[u8]) -> io::Result<()> {
+    /// The error of the file system. The file is then unchanged.
+    pub fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let new = &*format!("{name}.new");
         // An earlier process may have died half way and left this file. No other process writes it now, because the
         // folder is locked.
-        match unlinkat(&self.folder, STATE_FILE_NEW, UnlinkatFlags::NoRemoveDir) {
+        match unlinkat(&self.folder, new, UnlinkatFlags::NoRemoveDir) {
             Ok(()) | Err(Errno::ENOENT) => {}
             Err(errno) => return Err(errno.into()),
         }
         let flags = OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_WRONLY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-        let mut file = File::from(openat(&self.folder, STATE_FILE_NEW, flags, mode())?);
+        let mut file = File::from(openat(&self.folder, new, flags, mode())?);
         // A full disk still has room for an empty file.
-        file.write_all(bytes)
-            .inspect_err(|_| _ = unlinkat(&self.folder, STATE_FILE_NEW, UnlinkatFlags::NoRemoveDir))?;
+        file.write_all(bytes).inspect_err(|_| _ = unlinkat(&self.folder, new, UnlinkatFlags::NoRemoveDir))?;
         drop(file);
-        Ok(renameat(&self.folder, STATE_FILE_NEW, &self.folder, STATE_FILE)?)
+        Ok(renameat(&self.folder, new, &self.folder, name)?)
     }
 
     /// Removes the state file, if there is one.

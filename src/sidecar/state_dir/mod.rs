@@ -46,6 +46,7 @@ use crate::protections::Protection;
 
 mod decision;
 mod folder;
+mod ready_mark;
 mod record;
 mod writer;
 
@@ -53,7 +54,8 @@ mod writer;
 mod tests;
 
 use decision::{CurrentProcess, IgnoreReason, ResumeDecision};
-use folder::{LockFile, OpenFolder};
+use folder::{LockFile, OpenFolder, STATE_FILE};
+pub use ready_mark::ReadyMark;
 use record::{Damage, SavedTerm, StateOrigin};
 use writer::{StateWriter, WriteErrorLog};
 
@@ -224,7 +226,7 @@ impl StateDir {
     /// Decides what this process does with the saved state. Call this once, before anything is sent to the lock's
     /// store: it also writes into the file that this process has begun.
     pub fn inherit(&mut self) -> Recovery {
-        let found = match self.folder.read() {
+        let found = match self.folder.read(STATE_FILE) {
             Ok(None) => return Recovery::Nothing,
             Ok(Some(bytes)) => SavedTerm::parse(&bytes),
             Err(error) => Err(Damage::Unreadable(error.to_string())),
@@ -271,6 +273,12 @@ impl StateDir {
         self.writer.forget();
     }
 
+    /// Where this pod's passing of the rollout gate is saved.
+    #[must_use]
+    pub fn ready_mark(&self, me: &ElectionConfig) -> ReadyMark {
+        ReadyMark::new(Arc::clone(&self.folder), me)
+    }
+
     /// A copy of the descriptor that locks the folder. A process that inherits it (without `CLOEXEC`) also holds the
     /// lock until it ends. Only the guardian of a command may inherit it, never the command.
     ///
@@ -302,7 +310,7 @@ impl StateDir {
     fn take_over(&mut self, saved: &SavedTerm) {
         let saved = self.process.taken_over(saved);
         self.inherited = Some((saved.memory.term, saved.memory.validity));
-        WriteErrorLog::default().take(&self.folder, self.folder.write(&saved.to_bytes()));
+        WriteErrorLog::default().take(&self.folder, self.folder.write(STATE_FILE, &saved.to_bytes()));
     }
 }
 

@@ -85,7 +85,7 @@ async fn inherited_by(there: &TempDir, change: impl FnOnce(&mut SidecarSettings)
 async fn verdict(there: &TempDir, change: impl FnOnce(&mut CurrentProcess)) -> ResumeDecision {
     let mut dir = open(there.path(), settings()).await;
     change(&mut dir.process);
-    let bytes = dir.folder.read().expect("the file can be read").expect("the file exists");
+    let bytes = dir.folder.read(STATE_FILE).expect("the file can be read").expect("the file exists");
     dir.process.judge(&SavedTerm::parse(&bytes).expect("the saved term is valid"))
 }
 

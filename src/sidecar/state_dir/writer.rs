@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 use tracing::{debug, warn};
 
-use super::folder::OpenFolder;
+use super::folder::{OpenFolder, STATE_FILE};
 use super::record::SavedTerm;
 
 /// How long this process waits at its end for the last state to be written. A file system in memory takes microseconds.
@@ -64,7 +64,7 @@ impl StateFile {
 
     fn carry_out(&self, order: &WriteOrder) -> io::Result<()> {
         let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
-        if order.removals == self.removals() { self.folder.write(&order.saved.to_bytes()) } else { Ok(()) }
+        if order.removals == self.removals() { self.folder.write(STATE_FILE, &order.saved.to_bytes()) } else { Ok(()) }
     }
 
     fn removals(&self) -> u64 {
@@ -203,12 +203,12 @@ mod tests {
         let file = StateFile::new(Arc::clone(&folder));
         let early = WriteOrder { saved: saved(), removals: file.removals() };
         file.carry_out(&early).expect("the file can be written");
-        assert!(folder.read().is_ok_and(|bytes| bytes.is_some()));
+        assert!(folder.read(STATE_FILE).is_ok_and(|bytes| bytes.is_some()));
         file.forget().expect("the file can be removed");
         file.carry_out(&early).expect("an outdated order is ignored");
-        assert_eq!(folder.read().ok(), Some(None), "a late write must not restore the removed file");
+        assert_eq!(folder.read(STATE_FILE).ok(), Some(None), "a late write must not restore the removed file");
         file.carry_out(&WriteOrder { saved: saved(), removals: file.removals() }).expect("the file can be written");
-        assert!(folder.read().is_ok_and(|bytes| bytes.is_some()));
+        assert!(folder.read(STATE_FILE).is_ok_and(|bytes| bytes.is_some()));
     }
 
     #[tokio::test]
