@@ -171,6 +171,19 @@ def schema_faults(schema: Any, path: str) -> Findings:
             yield from schema_faults(part, f"{path}/{key}")
 
 
+def unknown_names(charts: Path) -> Findings:
+    """Advice must name values that exist. A name is a word with dots that starts with a group of values, as in `etcd.auth.user`."""
+    values = json.loads((charts / "bellwether/values.schema.json").read_text())
+    name = re.compile(rf"(?<![\w.$/)-])(?:{'|'.join(values['properties'])})(?:\.[a-zA-Z]+)+(?![\w/]|\.\w)")
+    for file in sorted(charts.glob("*/templates/**/*.*")):
+        for found in name.findall(file.read_text()):
+            schema = values
+            for key in found.split("."):
+                if "properties" in schema and (schema := schema["properties"].get(key)) is None:
+                    yield f"{file} names {found}, which is not a value"
+                    break
+
+
 def different_versions(charts: Path) -> Findings:
     application, library = load(charts / "bellwether/Chart.yaml"), load(charts / "bellwether-lib/Chart.yaml")
     [built_for] = re.findall(r'define "bellwether.appVersion" -}}\n(.*)\n', (charts / "bellwether-lib/templates/_names.tpl").read_text())
@@ -263,6 +276,7 @@ def all_checks(work: Path) -> Iterator[tuple[str, Findings]]:
     for schema in sorted(charts.glob("*/values.schema.json")):
         yield f"charts: the schema of {schema.parent.name} is closed", schema_faults(json.loads(schema.read_text()), "")
     yield "charts: unknown values are refused", unknown_values_pass(chart)
+    yield "charts: messages name only values that exist", unknown_names(charts)
     refusals = [(chart, case["arguments"], case["message"]) for case in load(charts / "checks/refusals.yaml")]
     yield "charts: wrong values are refused", in_parallel(not_refused, refusals)
     yield "charts: Helm 3 and 4 render the same", render_all(charts, rendered)

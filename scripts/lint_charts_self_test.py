@@ -131,6 +131,8 @@ def charts(work: Path) -> Iterator[tuple[str, Findings]]:
     change(copy / "charts/bellwether-lib/Chart.yaml", "\nversion: ", "\nversion: one")
     yield "what helm lint refuses", missed(lint.helm_lint(chart.parent), "noSuchValue", "version 'one")
     yield "different versions", missed(lint.different_versions(chart.parent), "another version")
+    written(chart / "templates/_advice.tpl", "set etcd.auth.name.")
+    yield "advice for a value that does not exist", missed(lint.unknown_names(chart.parent), "etcd.auth.name")
     yield "a difference between the Helms", missed(lint.differences("a: 1\n", "a: 2\n"), "-a: 1")
     yield "a schema with a hole", missed(lint.schema_faults({"properties": {}}, ""), "lets unknown keys pass")
     chart = lint.copy_sources(work / "open") / "charts/bellwether"

@@ -89,13 +89,13 @@ etcd:
   # The login, if etcd has authentication enabled. The user needs read and write permission on the lock key and the keys below it:
   # docs/etcd.md#permissions.
   auth:
-    # -- Secret with the user name and password with which the sidecar logs in to etcd
+    # -- Secret with the password with which the sidecar logs in to etcd, and with the user name unless `etcd.auth.user` is set
     existingSecret: ""
     # -- Key of the user name in the Secret `etcd.auth.existingSecret`
     userKey: username
     # -- Key of the password in the Secret `etcd.auth.existingSecret`
     passwordKey: password
-    # -- etcd user name, as an alternative to a Secret. Use it with `etcd.auth.passwordFile`
+    # -- etcd user name, if it is not in the Secret. The password comes from `etcd.auth.existingSecret` or `etcd.auth.passwordFile`
     user: ""
     # -- Path of the file with the password of `etcd.auth.user`, in the sidecar container
     passwordFile: ""

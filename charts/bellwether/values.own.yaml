@@ -96,7 +96,6 @@ containers:
 # -- Your application's init containers. They run before the sidecar starts
 initContainers: []
 # -- Additional volumes of the pods
-# The chart mounts no service account token into your containers. If a container needs an API token, add a volume for the token here.
 volumes: []
 
 # -- Additional labels of the pods
@@ -119,6 +118,10 @@ containerSecurityContext:
   allowPrivilegeEscalation: false
   capabilities:
     drop: [ALL]
+# -- When a container's own `securityContext` gets the fields that the restricted standard requires: `auto`, `always` or `never`
+# The fields are `allowPrivilegeEscalation` and `capabilities.drop` of `containerSecurityContext`. `auto` adds them if the namespace's
+# label enforces the standard, which `helm template` and Argo CD cannot see: docs/kubernetes-rights.md#pod-security-and-openshift.
+completeSecurityContexts: auto
 # -- Run the pods on the host network. Each replica then needs its own node, because all replicas use the same ports
 # The restricted Pod Security Standard forbids this. The chart places the pods on different nodes, unless you set a `podAntiAffinity`.
 # With fewer nodes than replicas, a rolling update never finishes.
@@ -143,7 +146,9 @@ topologySpreadConstraints:
 priorityClassName: ""
 # -- RuntimeClass of the pods
 runtimeClassName: ""
-# -- Additional fields for the pod spec, such as `hostAliases` or `dnsConfig`
+# -- Additional fields for the pod spec, such as `hostAliases`, `dnsConfig` or `automountServiceAccountToken`
+# `automountServiceAccountToken: true` gives your containers an API token, which has the sidecar's permissions too. With
+# `enableServiceLinks: true`, the sidecar takes the variables of a Service whose name begins with "bellwether" for its settings.
 extraPodSpec: {}
 
 podDisruptionBudget:

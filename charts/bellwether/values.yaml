@@ -96,7 +96,6 @@ containers:
 # -- Your application's init containers. They run before the sidecar starts
 initContainers: []
 # -- Additional volumes of the pods
-# The chart mounts no service account token into your containers. If a container needs an API token, add a volume for the token here.
 volumes: []
 
 # -- Additional labels of the pods
@@ -119,6 +118,10 @@ containerSecurityContext:
   allowPrivilegeEscalation: false
   capabilities:
     drop: [ALL]
+# -- When a container's own `securityContext` gets the fields that the restricted standard requires: `auto`, `always` or `never`
+# The fields are `allowPrivilegeEscalation` and `capabilities.drop` of `containerSecurityContext`. `auto` adds them if the namespace's
+# label enforces the standard, which `helm template` and Argo CD cannot see: docs/kubernetes-rights.md#pod-security-and-openshift.
+completeSecurityContexts: auto
 # -- Run the pods on the host network. Each replica then needs its own node, because all replicas use the same ports
 # The restricted Pod Security Standard forbids this. The chart places the pods on different nodes, unless you set a `podAntiAffinity`.
 # With fewer nodes than replicas, a rolling update never finishes.
@@ -143,7 +146,9 @@ topologySpreadConstraints:
 priorityClassName: ""
 # -- RuntimeClass of the pods
 runtimeClassName: ""
-# -- Additional fields for the pod spec, such as `hostAliases` or `dnsConfig`
+# -- Additional fields for the pod spec, such as `hostAliases`, `dnsConfig` or `automountServiceAccountToken`
+# `automountServiceAccountToken: true` gives your containers an API token, which has the sidecar's permissions too. With
+# `enableServiceLinks: true`, the sidecar takes the variables of a Service whose name begins with "bellwether" for its settings.
 extraPodSpec: {}
 
 podDisruptionBudget:
@@ -272,13 +277,13 @@ etcd:
   # The login, if etcd has authentication enabled. The user needs read and write permission on the lock key and the keys below it:
   # docs/etcd.md#permissions.
   auth:
-    # -- Secret with the user name and password with which the sidecar logs in to etcd
+    # -- Secret with the password with which the sidecar logs in to etcd, and with the user name unless `etcd.auth.user` is set
     existingSecret: ""
     # -- Key of the user name in the Secret `etcd.auth.existingSecret`
     userKey: username
     # -- Key of the password in the Secret `etcd.auth.existingSecret`
     passwordKey: password
-    # -- etcd user name, as an alternative to a Secret. Use it with `etcd.auth.passwordFile`
+    # -- etcd user name, if it is not in the Secret. The password comes from `etcd.auth.existingSecret` or `etcd.auth.passwordFile`
     user: ""
     # -- Path of the file with the password of `etcd.auth.user`, in the sidecar container
     passwordFile: ""

@@ -39,9 +39,11 @@
     etcd.tls.client.certFile=/c.pem --set etcd.tls.client.keyFile=/k.pem
   message: sets both existingSecret and certFile
 - arguments: --set 'etcd.endpoints={http://a:2379}' --set etcd.auth.user=me
-  message: only one of user and passwordFile
+  message: 'etcd.auth.user has no password: set etcd.auth.existingSecret'
+- arguments: --set 'etcd.endpoints={http://a:2379}' --set etcd.auth.passwordFile=/p
+  message: 'etcd.auth.passwordFile has no user: set etcd.auth.user'
 - arguments: --set 'etcd.endpoints={http://a:2379}' --set etcd.auth.existingSecret=s --set etcd.auth.user=me --set etcd.auth.passwordFile=/p
-  message: etcd.auth sets both
+  message: etcd.auth sets both existingSecret and passwordFile
 - arguments: --set lock.kind=configmap
   message: value must be one of 'etcd', 'lease', 'postgres', 'queue'
 - arguments: --set lock.leaseName=web
@@ -123,7 +125,7 @@
   message: the sidecar's name
 - arguments: --set telemetry.port=8080
   message: both listen on port 8080
-- arguments: --set 'volumes[0].name=bellwether-etcd'
+- arguments: --set 'volumes[0].name=bellwether-state'
   message: which is a volume of the sidecar
 - arguments: --set 'workload.volumeClaimTemplates[0].a=b'
   message: a Deployment has none
@@ -154,7 +156,29 @@
 - arguments: --set-string 'podAnnotations.bellwether\.dev/term=1'
   message: which the sidecar sets
 - arguments: --set extraPodSpec.hostNetwork=true
-  message: extraPodSpec has hostNetwork, for which the chart has its own value
+  message: 'extraPodSpec has hostNetwork, for which the chart has its own value: move it to hostNetwork'
+- arguments: --set extraPodSpec.serviceAccountName=web
+  message: move it to serviceAccount.name
+- arguments: --set extraPodSpec.securityContext.fsGroup=1
+  message: move it to podSecurityContext
+- arguments: --set 'extraPodSpec.imagePullSecrets[0].name=a'
+  message: move it to image.pullSecrets
+- arguments: --set 'sidecar.extraEnv[0].name=BELLWETHER_LOG_LEVEL'
+  message: remove it, and set log.level
+- arguments: --set 'timings.leaseTtl=20s,sidecar.extraEnv[0].name=BELLWETHER_LEASE_TTL'
+  message: remove it, and set timings.leaseTtl
+- arguments: --set 'lock.kind=postgres,postgres.existingSecret=a,postgres.tls.ca.existingSecret=a,sidecar.extraEnv[0].name=PGSSLMODE'
+  message: remove it, and set sslmode in PostgreSQL's URL
+- arguments: --set 'lock.kind=postgres,postgres.existingSecret=a,postgres.auth.existingSecret=a,volumes[0].name=bellwether-postgres'
+  message: volumes has "bellwether-postgres", which is a volume of the sidecar
+- arguments: --set 'workload.kind=None,volumes[0].name=bellwether-token'
+  message: volumes has "bellwether-token", which is a volume of the sidecar
+- arguments: --set 'sidecar.extraVolumeMounts[0].name=a,sidecar.extraVolumeMounts[0].mountPath=/run/bellwether-state'
+  message: where the sidecar mounts bellwether-state
+- arguments: --set sidecar.securityContext.runAsUser=0
+  message: set sidecar.securityContext.runAsNonRoot to false
+- arguments: --set 'workload.kind=None,commonLabels.app\.kubernetes\.io/component=web'
+  message: which selects the trial etcd's pod
 - arguments: --set 'service.leader.ports[0].port=80' --set 'service.leader.ports[0].targetPort=web'
   message: service.leader.ports has the targetPort "web", but no container has a port with this name
 - arguments: --set workload.kind=StatefulSet --set service.headless.enabled=false

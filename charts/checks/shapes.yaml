@@ -59,6 +59,14 @@
 - [1.36/queue, 'STATE_DIR|bellwether-state', 0]
 # The security context of one container must not get into another.
 - [1.36/everything, 'runAsUser: 1001', 1]
+# Where two values feed one field, the more specific one counts, and no key appears twice. The pod for `helm test` keeps its fields.
+- [1.36/overlaps, '^      (automountServiceAccountToken|enableServiceLinks): true$', 2]
+- [1.36/overlaps, '^      (automountServiceAccountToken|enableServiceLinks): false$', 0]
+- [1.36/overlaps, 'value: "web"$|name: etcd-password$', 4]
+- [1.36/overlaps, 'secretKeyRef|path: /livez|type: ClusterIP', 0]
+- [1.36/overlaps, 'tier: ""$|team: routing$|type: LoadBalancer$', 3]
+- [1.36/overlaps, 'team: common$', 9]
+- [1.36/overlaps, 'allowPrivilegeEscalation: false$', 3]
 # With PostgreSQL: the replicas and the observer of `helm test` get the URL and the files, and there is no etcd.
 - [1.36/postgres, '--lock=postgres', 2]
 - [1.36/postgres, 'name: (BELLWETHER_POSTGRES_URL|BELLWETHER_POSTGRES_PASSWORD_FILE|PGSSLROOTCERT|PGSSLMODE)$', 8]

@@ -25,6 +25,7 @@ mod requests;
 mod rollout_gate;
 mod rollouts;
 mod scenario;
+mod service_account;
 mod trial_etcd;
 mod tutorial;
 mod upgrade;

@@ -3,7 +3,7 @@ The settings of the deputy, as YAML for fromYaml. Empty if it is off. Values of 
 only the keys that the user has set.
 
 `leaseTtl` is the lease as text: the user's, or else the default. `setsLease` is false if the user's own flag or variable has it.
-`port` is the heartbeat's: 0 with election.neverLead, because an observer opens none.
+`impliesLease` is true if the user has chosen no lease. `port` is the heartbeat's: 0 with election.neverLead, because an observer opens none.
 */}}
 {{- define "bellwether.deputy" -}}
 {{- if .config.timings.failoverTime -}}
@@ -13,6 +13,7 @@ only the keys that the user has set.
 {{- /* A restart of PostgreSQL can cost the whole lease, so it gets a shorter one. */ -}}
 leaseTtl: {{ coalesce $ownLease .config.timings.leaseTtl (eq .config.lock.kind "postgres" | ternary "1m" "5m") | quote }}
 setsLease: {{ not (hasKey $own "lease-ttl") }}
+impliesLease: {{ not (or (hasKey $own "lease-ttl") .config.timings.leaseTtl) }}
 port: {{ .config.election.neverLead | ternary 0 ((.config.heartbeat | default dict).port | default 4043) | int }}
 {{- end -}}
 {{- end }}
@@ -163,11 +164,16 @@ the timings in milliseconds, the values' `timings`, and the result of `extraSett
 
 NOTE: one standby, the deputy, watches the leader, so a failover takes about {{ include "bellwether.span" .timings.failoverTime }}.
   If the leader fails without a deputy, or both fail together, no replica leads for the whole lease TTL: {{ .deputy.leaseTtl }}.
-  The recommended timings.leaseTtl is 15s. If you leave it empty, timings.failoverTime raises it to 5m (1m with PostgreSQL).
   Also spread the replicas over nodes, and let them reach each other on port {{ int .deputy.port }}: see "A deputy" in docs/kubernetes.md.
   {{- if eq .lock "postgres" }}
   If this upgrade has raised the lease TTL, the old TTL still limits how long a database outage the leader survives. That lasts
   for an hour: see "Raise the lease" in docs/postgres.md.
   {{- end }}
+{{- if .deputy.impliesLease }}
+
+WARNING: timings.leaseTtl is empty, so timings.failoverTime has raised the lease TTL from 15s to {{ .deputy.leaseTtl }}.
+  No replica leads for that long after a power loss{{ if eq .lock "lease" }}, or if you uninstall the running release and install it again{{ end }}.
+  Set timings.leaseTtl: {{ lt (int64 .timings.failoverTime) 15000 | ternary "15s" "a little more than the failover time" }} is recommended, and {{ .deputy.leaseTtl }} lets the leader outlast a longer outage of the store.
+{{- end }}
 {{- end }}
 {{- end }}

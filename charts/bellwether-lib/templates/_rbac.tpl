@@ -31,6 +31,7 @@ automountServiceAccountToken: false
 {{- end }}
 
 {{- define "bellwether.role" -}}
+{{- include "bellwether.checkPermissionsStay" . -}}
 {{- if and (eq (include "bellwether.hasToken" .) "true") .config.rbac.create -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
 apiVersion: rbac.authorization.k8s.io/v1

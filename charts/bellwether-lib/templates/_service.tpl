@@ -36,24 +36,29 @@ metadata:
   name: {{ include "bellwether.leaderServiceName" . | quote }}
   namespace: {{ $settings.namespace | quote }}
   labels:
-    {{- include "bellwether.labels" . | nindent 4 }}
-    {{- with $service.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- mergeOverwrite (include "bellwether.labels" . | fromYaml) ($service.labels | default dict) | toYaml | nindent 4 }}
   {{- with $service.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
+  {{- /* A field of extraSpec replaces the chart's. Flux and Kustomize refuse a map that has a key twice. */}}
+  {{- $extra := $service.extraSpec | default dict }}
+  {{- if not (hasKey $extra "type") }}
   type: {{ $service.type }}
+  {{- end }}
+  {{- if not (hasKey $extra "selector") }}
   selector:
     {{ $settings.electionKey | quote }}: {{ $settings.election | quote }}
     {{- with $selector }}
     {{ . }}
     {{- end }}
+  {{- end }}
+  {{- if not (hasKey $extra "ports") }}
   ports:
     {{- toYaml $ports | nindent 4 }}
-  {{- with $service.extraSpec }}
+  {{- end }}
+  {{- with $extra }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- end -}}

@@ -192,11 +192,12 @@ several values, or a value with the cluster.
 {{- if and $client.existingSecret $client.certFile -}}
   {{- $faults = append $faults "etcd.tls.client sets both existingSecret and certFile: keep one of them" -}}
 {{- end -}}
-{{- if ne (empty $auth.user) (empty $auth.passwordFile) -}}
-  {{- $faults = append $faults "etcd.auth sets only one of user and passwordFile: set both" -}}
-{{- end -}}
-{{- if and $auth.existingSecret $auth.user -}}
-  {{- $faults = append $faults "etcd.auth sets both existingSecret and user: keep one of them" -}}
+{{- if and $auth.existingSecret $auth.passwordFile -}}
+  {{- $faults = append $faults "etcd.auth sets both existingSecret and passwordFile: keep one of them" -}}
+{{- else if and $auth.passwordFile (not $auth.user) -}}
+  {{- $faults = append $faults "etcd.auth.passwordFile has no user: set etcd.auth.user" -}}
+{{- else if and $auth.user (not (or $auth.existingSecret $auth.passwordFile)) -}}
+  {{- $faults = append $faults "etcd.auth.user has no password: set etcd.auth.existingSecret to a Secret with the password, or set etcd.auth.passwordFile" -}}
 {{- end -}}
 {{- toYaml (uniq $faults) -}}
 {{- end }}
@@ -276,7 +277,7 @@ several values, or a value with the cluster.
   {{- $flag := regexFind "^[^=]*" . -}}
   {{- range $config.sidecar.extraArgs -}}
     {{- if eq (toString . | regexFind "^[^=]*") $flag -}}
-      {{- $faults = append $faults (printf "sidecar.extraArgs has %s, which the chart sets itself: remove it, and use the value of the chart for this setting" $flag) -}}
+      {{- $faults = append $faults (printf "sidecar.extraArgs has %s, which the chart sets itself: remove it%s" $flag (include "bellwether.valueInstead" $flag)) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
@@ -286,8 +287,19 @@ several values, or a value with the cluster.
 {{- end -}}
 {{- range $config.sidecar.extraEnv -}}
   {{- if has .name $own -}}
-    {{- $faults = append $faults (printf "sidecar.extraEnv sets %s, which the chart sets itself: remove it. Most such settings have a value in the chart" .name) -}}
+    {{- $faults = append $faults (printf "sidecar.extraEnv sets %s, which the chart sets itself: remove it%s" .name (include "bellwether.valueInstead" .name)) -}}
   {{- end -}}
+{{- end -}}
+{{- range $mount := $config.sidecar.extraVolumeMounts -}}
+  {{- range include "bellwether.mounts" $ | fromYamlArray -}}
+    {{- if eq .mountPath $mount.mountPath -}}
+      {{- $faults = append $faults (printf "sidecar.extraVolumeMounts has the path %s, where the sidecar mounts %s: use another path" .mountPath .name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- $context := $config.sidecar.securityContext | default dict -}}
+{{- if and $context.runAsNonRoot (eq (toString $context.runAsUser) "0") -}}
+  {{- $faults = append $faults "sidecar.securityContext has runAsUser 0 and runAsNonRoot true, so Kubernetes would not create the sidecar: use another user, or set sidecar.securityContext.runAsNonRoot to false" -}}
 {{- end -}}
 {{- toYaml $faults -}}
 {{- end }}

@@ -64,6 +64,10 @@ lifecycle:
         - {{ printf "--api=%s%s" (hasPrefix "unix:" . | ternary "" "http://") (splitList "," . | first) | quote }}
         {{- end }}
 {{- end }}
+{{- /* Helm merges a user's handler with the default one, and Kubernetes refuses a probe with two. */}}
+{{- if pick ($sidecar.livenessProbe | default dict) "exec" "tcpSocket" "grpc" | values | compact }}
+  {{- $sidecar = set (deepCopy $sidecar) "livenessProbe" (omit $sidecar.livenessProbe "httpGet") }}
+{{- end }}
 startupProbe:
   {{- include "bellwether.startupProbe" . | nindent 2 }}
 livenessProbe:
@@ -339,16 +343,15 @@ Takes a list of the arguments and the settings.
   value: {{ . | quote }}
 {{- end }}
 {{- end }}
-{{- if $auth.existingSecret }}
+{{- if or $auth.user $auth.existingSecret }}
 - name: BELLWETHER_ETCD_USER
-  valueFrom: {secretKeyRef: {name: {{ $auth.existingSecret | quote }}, key: {{ $auth.userKey | quote }}}}
-- name: BELLWETHER_ETCD_PASSWORD_FILE
-  value: {{ $files }}/password
-{{- else if $auth.user }}
-- name: BELLWETHER_ETCD_USER
+{{- if $auth.user }}
   value: {{ $auth.user | quote }}
+{{- else }}
+  valueFrom: {secretKeyRef: {name: {{ $auth.existingSecret | quote }}, key: {{ $auth.userKey | quote }}}}
+{{- end }}
 - name: BELLWETHER_ETCD_PASSWORD_FILE
-  value: {{ $auth.passwordFile | quote }}
+  value: {{ $auth.passwordFile | default (printf "%s/password" $files) | quote }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -5,7 +5,7 @@ Ends the rendering if values contradict each other. Includes the library's check
 {{- $root := index . 0 -}}
 {{- $faults := list -}}
 {{- $kinds := eq $root.Values.workload.kind "None" | ternary (list "noWorkload") (list "container" "workload") -}}
-{{- range $kind := concat $kinds (list "service" "injection") -}}
+{{- range $kind := concat $kinds (list "volume" "service" "injection") -}}
   {{- $faults = concat $faults (include (printf "bellwether.app.%sFaults" $kind) $root | fromYamlArray) -}}
 {{- end -}}
 {{- include "bellwether.failOn" (concat $faults (include "bellwether.faults" (index . 1) | fromYamlArray)) -}}
@@ -53,9 +53,17 @@ Ends the rendering if values contradict each other. Includes the library's check
     {{- end -}}
   {{- end -}}
 {{- end -}}
-{{- range .Values.volumes -}}
-  {{- if has .name (list "bellwether-token" "bellwether-etcd" "bellwether-state") -}}
-    {{- $faults = append $faults (printf "volumes has %q, which is a volume of the sidecar: rename it" .name) -}}
+{{- toYaml $faults -}}
+{{- end }}
+
+{{- define "bellwether.app.volumeFaults" -}}
+{{- $arguments := dict "root" . "config" .Values -}}
+{{- $faults := list -}}
+{{- range $volume := .Values.volumes -}}
+  {{- range include "bellwether.mounts" (list $arguments (dict "hasToken" (eq (include "bellwether.hasToken" $arguments) "true"))) | fromYamlArray -}}
+    {{- if eq .name $volume.name -}}
+      {{- $faults = append $faults (printf "volumes has %q, which is a volume of the sidecar: rename it" .name) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 {{- toYaml $faults -}}
@@ -114,10 +122,14 @@ Ends the rendering if values contradict each other. Includes the library's check
 {{- if hasKey .Values.podAnnotations .Values.label.termAnnotationKey -}}
   {{- $faults = append $faults (printf "podAnnotations has %q, which the sidecar sets: remove it" .Values.label.termAnnotationKey) -}}
 {{- end -}}
-{{- $own := list "serviceAccountName" "automountServiceAccountToken" "enableServiceLinks" "terminationGracePeriodSeconds" "imagePullSecrets" "securityContext" "hostNetwork" "dnsPolicy" "nodeSelector" "affinity" "tolerations" "topologySpreadConstraints" "priorityClassName" "runtimeClassName" "initContainers" "containers" "volumes" -}}
+{{- $own := dict "serviceAccountName" "serviceAccount.name" "imagePullSecrets" "image.pullSecrets" "securityContext" "podSecurityContext" -}}
+{{- range list "terminationGracePeriodSeconds" "hostNetwork" "dnsPolicy" "nodeSelector" "affinity" "tolerations" "topologySpreadConstraints" "priorityClassName" "runtimeClassName" "initContainers" "containers" "volumes" -}}
+  {{- $_ := set $own . . -}}
+{{- end -}}
 {{- range $field, $_ := .Values.extraPodSpec -}}
-  {{- if has $field $own -}}
-    {{- $faults = append $faults (printf "extraPodSpec has %s, for which the chart has its own value: use that value" $field) -}}
+  {{- with get $own $field -}}
+    {{- $more := eq $field "serviceAccountName" | ternary ", and set serviceAccount.create to false if the account exists" "" -}}
+    {{- $faults = append $faults (printf "extraPodSpec has %s, for which the chart has its own value: move it to %s%s" $field . $more) -}}
   {{- end -}}
 {{- end -}}
 {{- toYaml $faults -}}
@@ -141,6 +153,13 @@ Ends the rendering if values contradict each other. Includes the library's check
 {{- range $value, $isSet := $set -}}
   {{- if $isSet -}}
     {{- $faults = append $faults (printf "%s is set, but workload.kind is None, so this release has no pods for it: remove it, and set it in your own workload" $value) -}}
+  {{- end -}}
+{{- end -}}
+{{- if eq (include "bellwether.app.onTrial" .) "true" -}}
+  {{- range $key, $value := include "bellwether.app.selectorLabels" (list . "etcd-trial") | fromYaml -}}
+    {{- if ne (dig $key $value $values.commonLabels) $value -}}
+      {{- $faults = append $faults (printf "commonLabels has %q, which selects the trial etcd's pod: remove it" $key) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 {{- if or (not $values.serviceAccount.create) (eq $values.serviceAccount.name "default") -}}

@@ -73,7 +73,7 @@ app.kubernetes.io/component: {{ index . 1 }}
 
 {{/* Labels of one kind of pod and of the objects that belong to it. Takes the same list. */}}
 {{- define "bellwether.app.componentLabels" -}}
-{{ include "bellwether.app.labels" (index . 0) }}
+{{ omit (include "bellwether.app.labels" (index . 0) | fromYaml) "app.kubernetes.io/component" | toYaml }}
 app.kubernetes.io/component: {{ index . 1 }}
 {{- end }}
 

@@ -133,7 +133,8 @@ counts. Takes the same list as `lockChanges`, and changes it.
 
 {{/*
 This release as it is in the cluster, even under another name: the container of its `sidecar`, the `selector` of its pods, and its
-`workload` with its `replicas`. A release without a workload has the first two in its ConfigMap. Takes the root.
+`workload` with its `replicas`. A release without a workload has the first two in its ConfigMap. `admitted` is the pods' spec, unless
+the workload has failed to create such a pod. Takes the root.
 */}}
 {{- define "bellwether.app.installed" -}}
 {{- $name := include "bellwether.app.fullname" . -}}
@@ -166,6 +167,9 @@ This release as it is in the cluster, even under another name: the container of 
   {{- else -}}
     {{- $pod = .spec.template -}}
     {{- $installed = dict "selector" .spec.selector.matchLabels "workload" (printf "%s/%s" (lower .kind) .metadata.name) "replicas" .spec.replicas -}}
+    {{- if or .status.updatedReplicas (not .spec.replicas) -}}
+      {{- $_ := set $installed "admitted" $pod.spec -}}
+    {{- end -}}
   {{- end -}}
   {{- /* The application may have the sidecar's variables, for `bellwether status`. */ -}}
   {{- range $container := concat ($pod.spec.containers | default list) ($pod.spec.initContainers | default list) -}}

@@ -1,5 +1,5 @@
 {{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
-{{- with include "bellwether.role" $bellwether -}}
+{{- with include "bellwether.role" (set $bellwether "onlyAccount" true) -}}
 {{ . }}
 ---
 {{ include "bellwether.roleBinding" $bellwether }}

@@ -55,7 +55,7 @@ spec:
         # No version labels. Otherwise every new version of the chart would replace all pods, and so the leader.
         {{- include "bellwether.app.selectorLabels" (list . "replica") | nindent 8 }}
         {{- include "bellwether.podLabels" $bellwether | nindent 8 }}
-        {{- with merge (dict) .Values.podLabels .Values.commonLabels }}
+        {{- with mergeOverwrite (dict) .Values.commonLabels .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- $annotations := merge (dict) .Values.podAnnotations (include "bellwether.podAnnotations" $bellwether | fromYaml) }}
@@ -64,7 +64,11 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- include "bellwether.podSpec" $bellwether | nindent 6 }}
+      {{- $podSpec := include "bellwether.podSpec" $bellwether }}
+      {{- range $field, $_ := pick .Values.extraPodSpec "automountServiceAccountToken" "enableServiceLinks" }}
+        {{- $podSpec = omit (fromYaml $podSpec) $field | toYaml }}
+      {{- end }}
+      {{- $podSpec | nindent 6 }}
       securityContext:
         {{- include "bellwether.app.podSecurityContext" . | nindent 8 }}
       {{- if .Values.hostNetwork }}
@@ -100,7 +104,7 @@ spec:
       {{- if or .Values.initContainers $sidecar }}
       initContainers:
         {{- with .Values.initContainers }}
-        {{- include "bellwether.app.containers" (list $ .) | nindent 8 }}
+        {{- include "bellwether.app.completedContainers" (list $ .) | nindent 8 }}
         {{- end }}
         {{- with $sidecar }}
         # The last one: it starts after the application's init containers have ended, and the application starts when it listens.
@@ -108,7 +112,7 @@ spec:
         {{- end }}
       {{- end }}
       containers:
-        {{- include "bellwether.app.containers" (list . .Values.containers) | nindent 8 }}
+        {{- include "bellwether.app.completedContainers" (list . .Values.containers) | nindent 8 }}
         {{- with include "bellwether.containers" $bellwether }}
         {{- . | nindent 8 }}
         {{- end }}

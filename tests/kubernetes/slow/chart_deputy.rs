@@ -83,3 +83,17 @@ fn the_notes_say_what_a_deputy_needs() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn the_notes_warn_of_a_long_lease_only_if_nobody_has_chosen_it() -> Result<()> {
+    for (values, warns) in [
+        ("replicas=3", true),
+        ("timings.leaseTtl=5m", false),
+        ("sidecar.extraArgs={--lease-ttl=5m}", false),
+        ("election.neverLead=true", false),
+    ] {
+        let said = helm("install", "demo", "default", &["--dry-run=server", "--set", ON, "--set", values])?;
+        ensure!(said.contains("WARNING: timings.leaseTtl is empty") == warns, "{values}");
+    }
+    Ok(())
+}

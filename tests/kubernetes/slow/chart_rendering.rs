@@ -149,6 +149,21 @@ fn the_notes_warn_of_too_few_nodes_of_a_shared_etcd_and_of_a_mesh() -> Result<()
     Ok(())
 }
 
+#[test]
+fn the_notes_of_observers_promise_no_leader() -> Result<()> {
+    let values = "lock.kind=lease,replicas=1";
+    let notes = |more| helm("install", "demo", "default", &["--dry-run=server", "--set", values, "--set", more]);
+    let candidates = notes("election.neverLead=false")?;
+    for more in ["election.neverLead=true", "sidecar.extraArgs={--never-lead}"] {
+        let observers = notes(more)?;
+        ensure!(observers.contains("never lead"), "{more}");
+        for words in ["takes part in", "/bellwether resign", "means that it leads", "there is no standby"] {
+            ensure!(candidates.contains(words) && !observers.contains(words), "{more}: {words}");
+        }
+    }
+    Ok(())
+}
+
 /// An ordinary proxy never ends, and neither does the container that another annotation may add.
 #[test]
 fn the_pod_of_helm_test_asks_a_mesh_for_a_native_proxy_if_the_replicas_do() -> Result<()> {

@@ -1,25 +1,10 @@
 //! Which upgrades lead to another lock or a lower epoch, and which only look as if they did.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::Result;
 use serde_json::json;
 use support::kubernetes::PodOptions;
 
-use super::{Release, refusal};
-
-/// Tries each of these values on top of the release's. The upgrade must be refused with the words, or pass if there are
-/// none.
-fn try_upgrades(release: &Release, cases: &[(&str, &str)]) -> Result<()> {
-    for (values, words) in cases {
-        let outcome = release.put("upgrade", &["--dry-run=server", "--reuse-values", "--set", values]);
-        if words.is_empty() {
-            outcome?;
-        } else {
-            let said = refusal(outcome).with_context(|| (*values).to_owned())?;
-            ensure!(said.contains(words), "{values}: {said}");
-        }
-    }
-    Ok(())
-}
+use super::{Release, try_upgrades};
 
 mod slow {
     use super::*;

@@ -24,6 +24,8 @@ use crate::pods::{nothing_was_refused, only_the_sidecar_has_the_token, wait_for_
 mod injection;
 mod lock_changes;
 mod namespace_admin;
+mod permission_changes;
+mod security_contexts;
 
 /// The API versions of the objects that the chart creates.
 const VERSIONS: [&str; 7] = [
@@ -107,6 +109,34 @@ fn with_helm(majors: [u8; 2], scenario: fn(u8) -> Result<()>) -> Result<()> {
 /// The error of an upgrade that must be refused.
 fn refusal(upgraded: Result<HelmOutput>) -> Result<String> {
     Ok(upgraded.err().context("the upgrade was accepted")?.to_string())
+}
+
+/// Tries each of these values on top of the release's. The upgrade must be refused with the words, or pass if there are
+/// none.
+fn try_upgrades(release: &Release, cases: &[(&str, &str)]) -> Result<()> {
+    for (values, words) in cases {
+        let outcome = release.put("upgrade", &["--dry-run=server", "--reuse-values", "--set", values]);
+        if words.is_empty() {
+            outcome?;
+        } else {
+            let said = refusal(outcome).with_context(|| (*values).to_owned())?;
+            ensure!(said.contains(words), "{values}: {said}");
+        }
+    }
+    Ok(())
+}
+
+/// A copy of the library's example with its dependency, and the folder that it is in.
+fn library_example() -> Result<(TempDir, PathBuf)> {
+    let folder = TempDir::with_prefix("bellwether-shop-")?;
+    let library = chart().join("../bellwether-lib");
+    let copied = Command::new("cp").arg("-R").arg(library.join("examples/shop")).arg(folder.path()).status()?;
+    ensure!(copied.success());
+    // What `helm dependency update` would put there.
+    let shop = folder.path().join("shop");
+    fs::create_dir(shop.join("charts"))?;
+    symlink(library.canonicalize()?, shop.join("charts/bellwether-lib"))?;
+    Ok((folder, shop))
 }
 
 /// Installs, upgrades and uninstalls a release with the chart's own values.
@@ -335,14 +365,7 @@ mod slow {
 
     #[test]
     fn the_example_of_the_library_installs_under_the_restricted_standard() -> Result<()> {
-        let folder = TempDir::with_prefix("bellwether-shop-")?;
-        let library = chart().join("../bellwether-lib");
-        let copied = Command::new("cp").arg("-R").arg(library.join("examples/shop")).arg(folder.path()).status()?;
-        ensure!(copied.success());
-        // What `helm dependency update` would put there.
-        let shop = folder.path().join("shop");
-        fs::create_dir(shop.join("charts"))?;
-        symlink(library.canonicalize()?, shop.join("charts/bellwether-lib"))?;
+        let (_folder, shop) = library_example()?;
         let release = Release::of(4, shop, PodSecurity::Restricted)?;
         release.put("install", &[])?;
         for pod in release.pods("app.kubernetes.io/name=shop", 3)? {
