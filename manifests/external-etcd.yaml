@@ -181,13 +181,15 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: BELLWETHER_POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            # A pod has one of these labels: the first from a Deployment, the second from a StatefulSet or DaemonSet.
+            # A pod has one of these labels: from a Deployment, from a StatefulSet or DaemonSet, or from Argo Rollouts.
             - name: POD_TEMPLATE_HASH
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['pod-template-hash']"}}
             - name: CONTROLLER_REVISION_HASH
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}}
+            - name: ARGO_ROLLOUTS_REVISION
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['rollouts-pod-template-hash']"}}
             - name: BELLWETHER_POD_REVISION
-              value: $(POD_TEMPLATE_HASH)$(CONTROLLER_REVISION_HASH)
+              value: $(POD_TEMPLATE_HASH)$(CONTROLLER_REVISION_HASH)$(ARGO_ROLLOUTS_REVISION)
             # Empty in a copy from `kubectl debug --copy-to`, which has no labels. The sidecar then only observes.
             - name: BELLWETHER_POD_ELECTION
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['bellwether.dev/election']"}}
@@ -252,8 +254,15 @@ spec:
               port: telemetry
             periodSeconds: 10
             timeoutSeconds: 5
-          # There is no readinessProbe, on purpose. If only the leader were ready, every rollout would wait for ever. If readiness depended on the
-          # lock, an outage there would remove the application from all its Services. The label shows which pod leads.
+          readinessProbe:
+            # It stops a rollout whose pods cannot use the store. Standbys pass it, too.
+            httpGet:
+              path: /readyz?gate=rollout
+              port: telemetry
+            periodSeconds: 2
+            timeoutSeconds: 5
+            # A sidecar that is slow to respond must not remove a ready application from its Services.
+            failureThreshold: 1000
           resources:
             limits:
               memory: 64Mi

@@ -283,6 +283,9 @@ sidecar:
     periodSeconds: 10
     timeoutSeconds: 5
     failureThreshold: 3
+  # -- Stop a rollout whose new pods cannot use the store, by keeping them unready while an older pod leads
+  # See docs/kubernetes.md#a-rollout-with-a-wrong-setting.
+  rolloutGate: true
   # -- Additional flags for `bellwether run`. A flag overrides the chart value for the same setting
   extraArgs: []
   # -- Additional environment variables for the sidecar. They must not repeat a variable that the chart sets

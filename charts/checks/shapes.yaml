@@ -9,6 +9,11 @@
 - [1.36/bare, 'serviceAccountToken:', 1]
 - [1.36/label-off, 'serviceAccountToken|kind: Role|kind: ValidatingAdmissionPolicy|-leader"$', 0]
 - [1.36/shop, 'kind: (ServiceAccount|Role|RoleBinding|Service|ValidatingAdmissionPolicy|ValidatingAdmissionPolicyBinding)$', 8]
+# The rollout gate needs the pods' labels.
+- [1.36/shop, 'gate=rollout', 1]
+- [1.36/classic-sidecar, 'gate=rollout', 1]
+- [1.36/label-off, 'gate=rollout', 0]
+- [1.36/shop, 'labels\[.rollouts-pod-template-hash|\$\(ARGO_ROLLOUTS_REVISION\)', 2]
 # The mount and its volume, which is in memory.
 - [1.36/bare, 'name: bellwether-state$', 2]
 - [1.36/bare, 'emptyDir: \{medium: Memory, sizeLimit: 1Mi\}', 1]

@@ -72,8 +72,10 @@ startupProbe:
   {{- include "bellwether.startupProbe" . | nindent 2 }}
 livenessProbe:
   {{- toYaml $sidecar.livenessProbe | nindent 2 }}
-# There is no readinessProbe, on purpose. If only the leader were ready, every rollout would wait for ever. If readiness depended on the
-# lock, an outage there would remove the application from all its Services. The label shows which pod leads.
+{{- with include "bellwether.readinessProbe" (list .config $settings) }}
+readinessProbe:
+  {{- . | nindent 2 }}
+{{- end }}
 {{- $resources := deepCopy ($sidecar.resources | default dict) }}
 {{- $limit := toString ($resources.limits | default dict).memory }}
 {{- /* With HTTP, all connections of the leader port need this much if they stall. A limit that equals the request keeps the pod Guaranteed. */}}
@@ -133,28 +135,6 @@ argument, but ignores an unknown variable. It would run with the long lease and 
 - --forward-protocol={{ .protocol }}
 {{- end }}
 {{- end }}
-{{- end }}
-
-{{/*
-The startup probe. Without a handler in the values it is a command, because a service mesh sends the kubelet's requests to its proxy,
-which may start only after this probe has succeeded. The command is not in values.yaml: Helm would merge it with a user's handler,
-and Kubernetes refuses a probe with two.
-*/}}
-{{- define "bellwether.startupProbe" -}}
-{{- $probe := dict -}}
-{{- range $field, $value := .config.sidecar.startupProbe -}}
-  {{- if not (kindIs "invalid" $value) -}}
-    {{- $_ := set $probe $field $value -}}
-  {{- end -}}
-{{- end -}}
-{{- if hasKey $probe "httpGet" -}}
-  {{- $_ := set $probe "httpGet" (merge (dict) $probe.httpGet (dict "path" "/readyz" "port" "telemetry")) -}}
-{{- else if and $probe (not (or $probe.exec $probe.tcpSocket $probe.grpc)) -}}
-  {{- /* Every pod has 127.0.0.1, also with IPv6 only. Not every pod has ::1. */ -}}
-  {{- $address := printf "%s:%d" (.config.telemetry.host | replace "[::]" "127.0.0.1") (int .config.telemetry.port) -}}
-  {{- $_ := set $probe "exec" (dict "command" (list "/bellwether" "probe" "readyz" (printf "--telemetry=%s" $address))) -}}
-{{- end -}}
-{{- if $probe }}{{ toYaml $probe }}{{ else }}null{{ end -}}
 {{- end }}
 
 {{/* The sidecar as an item of `initContainers`, or nothing if it is a classic container. Put it last in the list. */}}
@@ -293,13 +273,15 @@ The pod's name, namespace and revision. The identity is always the pod's name: o
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
 - name: BELLWETHER_POD_NAMESPACE
   valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-# A pod has one of these labels: the first from a Deployment, the second from a StatefulSet or DaemonSet.
+# A pod has one of these labels: from a Deployment, from a StatefulSet or DaemonSet, or from Argo Rollouts.
 - name: POD_TEMPLATE_HASH
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['pod-template-hash']"}}
 - name: CONTROLLER_REVISION_HASH
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}}
+- name: ARGO_ROLLOUTS_REVISION
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['rollouts-pod-template-hash']"}}
 - name: BELLWETHER_POD_REVISION
-  value: $(POD_TEMPLATE_HASH)$(CONTROLLER_REVISION_HASH)
+  value: $(POD_TEMPLATE_HASH)$(CONTROLLER_REVISION_HASH)$(ARGO_ROLLOUTS_REVISION)
 {{- end }}
 
 {{/*

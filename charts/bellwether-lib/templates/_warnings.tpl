@@ -4,6 +4,7 @@ For NOTES.txt: what a deputy needs, each wide right that no policy limits, and a
 {{- define "bellwether.warnings" -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
 {{- include "bellwether.deputyNotes" $settings -}}
+{{- include "bellwether.rolloutGateNotes" (list .config $settings) -}}
 {{- $rights := list -}}
 {{- if $settings.labelled -}}
   {{- $rights = append $rights "patch every pod, and so replace its image (label.enabled)" -}}

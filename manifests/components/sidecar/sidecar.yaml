@@ -42,13 +42,15 @@ spec:
             # Empty unless the pod is a Job's. Such a pod leads only while no other pod can.
             - name: BELLWETHER_POD_JOB
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/job-name']"}}
-            # A pod has one of these labels: the first from a Deployment, the second from a StatefulSet.
+            # A pod has one of these labels: from a Deployment, from a StatefulSet, or from Argo Rollouts.
             - name: POD_TEMPLATE_HASH
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['pod-template-hash']"}}
             - name: CONTROLLER_REVISION_HASH
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}}
+            - name: ARGO_ROLLOUTS_REVISION
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['rollouts-pod-template-hash']"}}
             - name: BELLWETHER_POD_REVISION
-              value: $(POD_TEMPLATE_HASH)$(CONTROLLER_REVISION_HASH)
+              value: $(POD_TEMPLATE_HASH)$(CONTROLLER_REVISION_HASH)$(ARGO_ROLLOUTS_REVISION)
             # For `BELLWETHER_APP_HEALTH: pod` in the ConfigMap.
             - name: BELLWETHER_CONTAINER_NAME
               value: bellwether
@@ -73,8 +75,13 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
-          # There is no readinessProbe, on purpose. If only the leader were ready, every rollout would wait for ever. If readiness depended
-          # on the lock, an outage there would remove the application from all its Services.
+          # It stops a rollout whose pods cannot use the store. Standbys pass it, too.
+          readinessProbe:
+            httpGet: {path: "/readyz?gate=rollout", port: telemetry}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            # A sidecar that is slow to respond must not remove a ready application from its Services.
+            failureThreshold: 1000
           resources:
             requests: {cpu: 10m, memory: 16Mi}
             limits: {memory: 64Mi}
