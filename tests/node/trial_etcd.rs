@@ -1,43 +1,74 @@
-//! The trial etcd of the chart, when its pod ends.
+//! The trial etcd as the README installs it, when its node is drained.
 
-use std::fs;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde_json::json;
 use support::cluster::Cluster;
+use tempfile::TempDir;
 
 use crate::scenario::{POLL_INTERVAL, Scenario};
+use crate::watching::leader;
 
 const LEASE: Duration = Duration::from_secs(8);
+const ETCD: &str = "demo-bellwether-etcd-trial-0";
 
-#[test]
-fn trial_etcd_on_a_volume_survives_its_pod_and_the_election_recovers() -> Result<()> {
-    let scenario = Scenario::begin("the trial etcd's pod is deleted, its store is on a volume")?;
-    let class = scenario.namespace.clone();
-    let path = Cluster::list_of_results()?.with_file_name(&class);
-    fs::create_dir(&path)?;
-    let on_node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-1"]});
-    let volume = json!({"metadata": {"name": class}, "spec": {
-        "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": class, "local": {"path": path},
-        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_node]}]}},
+/// Creates an empty volume for the trial etcd's claim, which these nodes can mount. The cluster has no provisioner.
+pub fn provide_volume(scenario: &Scenario, nodes: &[&str]) -> Result<()> {
+    let path = TempDir::new_in(Cluster::list_of_results()?.with_file_name(""))?.keep();
+    let on_nodes = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": nodes});
+    let volume = json!({"metadata": {"generateName": "etcd-"}, "spec": {
+        "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": path},
+        "claimRef": {"namespace": scenario.namespace, "name": format!("data-{ETCD}")},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_nodes]}]}},
     }});
-    scenario.client().post("/api/v1/persistentvolumes", &volume)?.ok()?;
-    let class = format!("etcd.trial.persistence.storageClassName={class}");
-    let lease = format!("timings.leaseTtl={}s", LEASE.as_secs());
-    scenario.install(&["--set", "etcd.trial.persistence.enabled=true", "--set", &class, "--set", &lease])?;
-    scenario.wait_for_leader(|_| true)?;
-    let watching = scenario.watch(POLL_INTERVAL)?;
-    let etcd = "demo-bellwether-etcd-trial-0";
-    let uid = || scenario.kubectl(&["get", "pod", etcd, "-o", "jsonpath={.metadata.uid}"]);
-    let before = uid().context("cannot read the pod of the trial etcd")?;
-    scenario.kubectl(&["delete", "pod", etcd])?;
-    scenario.wait_for("another pod of etcd", || Ok(uid().ok().filter(|now| *now != before)))?;
-    scenario.kubectl(&["wait", "--for=condition=Ready", "pod", etcd, "--timeout=120s"])?;
+    scenario.client().post("/api/v1/persistentvolumes", &volume)?.ok().map(drop)
+}
+
+fn install_as_in_the_readme(scenario: &Scenario) -> Result<()> {
+    let install = include_str!("../../README.md").lines().find(|line| line.starts_with("helm install "));
+    let install = install.context("the README installs nothing")?;
+    scenario.shell(&format!("{install} --set timings.leaseTtl={}s", LEASE.as_secs()))?;
+    scenario.wait_for_leader(|_| true).map(drop)
+}
+
+/// Uncordons the node also after a failure, because later scenarios need it.
+fn with_etcd_s_node_drained(scenario: &Scenario, meanwhile: impl FnOnce() -> Result<()>) -> Result<()> {
+    let node = scenario.kubectl(&["get", "pod", ETCD, "-o", "jsonpath={.spec.nodeName}"])?;
+    // The pods of an earlier scenario may still be ending, without their controller.
+    let drain = ["drain", &node, "--delete-emptydir-data", "--force", "--timeout=120s"];
+    let outcome = scenario.kubectl(&drain).and_then(|_| meanwhile());
+    scenario.kubectl(&["uncordon", &node])?;
+    outcome
+}
+
+fn wait_for_recovery(scenario: &Scenario) -> Result<()> {
+    scenario.wait_for("another pod of etcd", || Ok(scenario.kubectl(&["get", "pod", ETCD]).ok()))?;
+    scenario.kubectl(&["wait", "--for=condition=Ready", "pod", ETCD, "--timeout=120s"])?;
     // After this time, no sidecar leads because of a renewal from before the restart of etcd.
     thread::sleep(LEASE);
-    scenario.wait_for_leader(|_| true)?;
-    scenario.judge(watching)?;
-    Ok(())
+    scenario.wait_for_leader(|_| true).map(drop)
+}
+
+#[test]
+fn after_a_drain_etcd_moves_with_its_volume_and_the_election_recovers() -> Result<()> {
+    let scenario = Scenario::begin("the trial etcd's node is drained; its volume can move")?;
+    provide_volume(&scenario, &["node-1", "node-2"])?;
+    install_as_in_the_readme(&scenario)?;
+    let watching = scenario.watch(POLL_INTERVAL)?;
+    with_etcd_s_node_drained(&scenario, || wait_for_recovery(&scenario))?;
+    scenario.judge(watching).map(drop)
+}
+
+#[test]
+fn with_a_volume_on_the_drained_node_the_election_recovers_when_the_node_is_back() -> Result<()> {
+    let scenario = Scenario::begin("the trial etcd's node is drained; its volume cannot move")?;
+    provide_volume(&scenario, &["node-1"])?;
+    install_as_in_the_readme(&scenario)?;
+    let watching = scenario.watch(POLL_INTERVAL)?;
+    let nobody_leads = || Ok(leader(scenario.client(), &scenario.namespace)?.is_none().then_some(()));
+    with_etcd_s_node_drained(&scenario, || scenario.wait_for("no leader", nobody_leads))?;
+    wait_for_recovery(&scenario)?;
+    scenario.judge(watching).map(drop)
 }

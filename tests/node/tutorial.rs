@@ -4,6 +4,7 @@ use anyhow::Result;
 use support::tutorial::Tutorial;
 
 use crate::scenario::Scenario;
+use crate::trial_etcd::provide_volume;
 
 /// The release is gone, or all its pods have a role and the Service leads to an application that knows that it leads.
 const SETTLED: &str = r#"
@@ -15,16 +16,20 @@ const SETTLED: &str = r#"
 
 #[test]
 fn the_commands_of_the_readme_print_what_it_shows() -> Result<()> {
-    follow("README.md")
+    follow(&Scenario::begin("README.md")?)
 }
 
 #[test]
-fn the_commands_of_the_tutorial_print_what_it_shows() -> Result<()> {
-    follow("docs/tutorial-kubernetes.md")
+fn the_commands_of_the_tutorial_print_what_it_shows_also_after_its_clean_up() -> Result<()> {
+    let scenario = Scenario::begin("docs/tutorial-kubernetes.md")?;
+    follow(&scenario)?;
+    follow(&scenario)
 }
 
-fn follow(page: &'static str) -> Result<()> {
-    let (tutorial, scenario) = (Tutorial::read(page)?, Scenario::begin(page)?);
+/// Follows the page that is the scenario's title.
+fn follow(scenario: &Scenario) -> Result<()> {
+    let tutorial = Tutorial::read(scenario.title)?;
+    provide_volume(scenario, &["node-1"])?;
     let printed = scenario.shell(&tutorial.script(SETTLED))?;
     tutorial.check(&printed.replace(&scenario.namespace, "default"))
 }

@@ -14,7 +14,7 @@
     {{- end -}}
     {{- /* The API server would refuse this, too, but with a less clear message and after half of the upgrade. */ -}}
     {{- if ne $trial.persistence.enabled (not (empty .spec.volumeClaimTemplates)) -}}
-      {{- fail (printf "\n\netcd.trial.persistence.enabled cannot change to %t while the StatefulSet %s exists, because Kubernetes does not change its volume claims. Stop all pods, delete the StatefulSet, and upgrade with a higher election.epoch. \"The trial etcd\" in docs/kubernetes.md has the commands.\n" $trial.persistence.enabled $name) -}}
+      {{- fail (printf "\n\netcd.trial.persistence.enabled cannot change to %t while the StatefulSet %s exists, because Kubernetes does not change its volume claims. To keep it, add --set etcd.trial.persistence.enabled=%t. To change it, stop all pods, delete the StatefulSet, and upgrade with a higher election.epoch. \"The trial etcd\" in docs/kubernetes.md has the commands.\n" $trial.persistence.enabled $name (not $trial.persistence.enabled)) -}}
     {{- end -}}
     {{- /*
     A StatefulSet that was created with RollingUpdate keeps it. A server-side apply cannot remove `rollingUpdate`, and no other
