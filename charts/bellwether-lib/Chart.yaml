@@ -13,3 +13,6 @@ keywords:
   - high-availability
   - etcd
   - library
+annotations:
+  # The templates recognise the library by this key, because an alias replaces its name.
+  bellwether.dev/library: "true"

@@ -156,6 +156,12 @@ timings:
   # -- Longest time that a leader waits, when it steps down, before it releases the leader lock. Default: `10s`
   # The sidecar waits for its earlier 200 responses to expire, and for the application to stop.
   drainTimeout: ""
+  # -- Not a setting, so leave it as it is. Older templates in the same umbrella chart refuse this text, and show it in their error
+  # Helm keeps one template of each name for all subcharts. If it keeps the older ones, no code of this version runs. The keys of
+  # `timings` are the only unknown values that every older version checks.
+  versionGuard: >-
+    TWO VERSIONS OF BELLWETHER. Helm renders this chart with the templates of an older bellwether-lib from another subchart.
+    Use one version of bellwether and bellwether-lib in all subcharts. Do not change this value, and ignore the rest of this line
 
 # With `timings.failoverTime`, the standbys connect to the leader's pod, and the leader pings its deputy.
 heartbeat:

@@ -28,6 +28,7 @@ mod slow {
     mod api_server_faults;
     mod chart_deputy;
     mod chart_rendering;
+    mod chart_versions;
     mod manifests;
     mod policy;
 }

@@ -14,7 +14,7 @@ several values, or a value with the cluster.
 {{- define "bellwether.faults" -}}
 {{- $both := list . (include "bellwether.uncheckedSettings" . | fromYaml) -}}
 {{- $faults := list -}}
-{{- $kinds := list "image" "lock" "postgres" "election" "timing" "sidecar" "service" "leaderPort" "deputy" -}}
+{{- $kinds := list "version" "image" "lock" "postgres" "election" "timing" "sidecar" "service" "leaderPort" "deputy" -}}
 {{- if (last $both).usesEtcd -}}
   {{- $kinds = append $kinds "etcd" -}}
 {{- end -}}
@@ -207,7 +207,7 @@ several values, or a value with the cluster.
 {{- $timings := $settings.timings -}}
 {{- $ttl := int64 $timings.leaseTtl -}}
 {{- $faults := list -}}
-{{- range $key, $text := (index . 0).config.timings -}}
+{{- range $key, $text := omit (index . 0).config.timings "versionGuard" -}}
   {{- if not (regexMatch "^([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?$" (toString $text)) -}}
     {{- $faults = append $faults (printf "timings.%s is %q: write the largest unit first, and each unit only once, as in 1m30s" $key (toString $text)) -}}
   {{- end -}}

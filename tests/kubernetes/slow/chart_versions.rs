@@ -1,0 +1,71 @@
+//! An umbrella chart whose subcharts have different versions of Bellwether's charts. Helm keeps the templates of the
+//! subchart whose name comes first.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use support::kubernetes::ApiServer;
+use support::{released, skip};
+use tempfile::TempDir;
+
+use crate::helm::{Helm, chart};
+
+const APPLICATION: &str = "bellwether";
+const LIBRARY_USER: &str = "bellwether-lib/examples/shop";
+const ADVICE: &str = "one version of bellwether and bellwether-lib in all subcharts";
+
+/// Renders two subcharts. Each is given as a version's folder `charts`, and a chart in that folder.
+fn render(helm: &Helm, subcharts: [(&Path, &str); 2]) -> Result<String> {
+    let folder = TempDir::with_prefix("bellwether-umbrella-")?;
+    let umbrella = folder.path().to_str().context("the path is text")?;
+    let dependencies = "[{name: a, version: '*'}, {name: b, version: '*'}]";
+    let description = format!("{{apiVersion: v2, name: all, version: 1.0.0, dependencies: {dependencies}}}");
+    fs::write(folder.path().join("Chart.yaml"), description)?;
+    for (name, (charts, chart)) in ["a", "b"].into_iter().zip(subcharts) {
+        helm.shell(&format!(
+            "to='{umbrella}/charts/{name}' && mkdir -p \"$to/charts\" && cd '{}' && cp -RL {chart}/. \"$to\" && \
+             cp -R bellwether-lib \"$to/charts\" && sed -i 's/^name: .*/name: {name}/' \"$to/Chart.yaml\"",
+            charts.display()
+        ))?;
+    }
+    Ok(helm.run("shop", &["template", "demo", umbrella, "--kube-version=1.33"])?.stdout)
+}
+
+fn only_the_newer_templates_render(helm: &Helm, older: &Path, newer: &Path, version: &str) -> Result<()> {
+    for (old, new) in [(LIBRARY_USER, LIBRARY_USER), (LIBRARY_USER, APPLICATION), (APPLICATION, LIBRARY_USER)] {
+        let said = render(helm, [(older, old), (newer, new)]).err().context("the older templates were accepted")?;
+        ensure!(said.to_string().contains(ADVICE), "{said}");
+        let rendered = render(helm, [(newer, new), (older, old)])?;
+        let images: Vec<_> =
+            rendered.lines().filter(|it| it.contains("image: ") && it.contains("bellwether:")).collect();
+        ensure!(images.len() >= 2 && images.iter().all(|it| it.contains(version)), "{images:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn beside_a_released_chart_this_one_gets_its_own_sidecar_or_names_the_cause() -> Result<()> {
+    // The first release has no deputy. The second has the same version number as later commits.
+    for (major, commit) in [(3, "40be6a8"), (4, "055d90e")] {
+        let (helm, folder) = (Helm::new(major, ApiServer::shared()?)?, TempDir::new()?);
+        if helm.shell(&format!("git cat-file -e {commit}")).is_err() {
+            return skip(released::MISSING);
+        }
+        helm.shell(&format!("git archive {commit}:charts | tar -x -C '{}'", folder.path().display()))?;
+        only_the_newer_templates_render(&helm, folder.path(), &chart().join(".."), env!("CARGO_PKG_VERSION"))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn these_templates_do_not_render_the_chart_of_a_later_version() -> Result<()> {
+    let (helm, folder) = (Helm::new(4, ApiServer::shared()?)?, TempDir::new()?);
+    helm.shell(&format!(
+        "cp -R charts/. '{0}' && cd '{0}/bellwether-lib' && \
+         sed -Ei 's/^(appVersion: )?{1}$/\\199.0.0/' Chart.yaml templates/_names.tpl",
+        folder.path().display(),
+        env!("CARGO_PKG_VERSION")
+    ))?;
+    only_the_newer_templates_render(&helm, &chart().join(".."), folder.path(), "99.0.0")
+}
