@@ -229,6 +229,9 @@ spec:
               value: "bellwether"
             - name: BELLWETHER_STATE_DIR
               value: "/run/bellwether-state"
+            # The trial etcd starts with this pod, so a Warning event about it waits longer. The value may hold commands for a loss of its data.
+            - name: BELLWETHER_TRIAL_ETCD_RECOVERY
+              value: ""
             - name: BELLWETHER_TELEMETRY
               value: "[::]:4041"
             - name: BELLWETHER_LOG_FORMAT

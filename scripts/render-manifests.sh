@@ -19,11 +19,12 @@ die() {
   exit 1
 }
 
-# render RELEASE [ARGUMENT…]: renders the chart, without the labels and comments that only Helm uses.
+# render RELEASE [ARGUMENT…]: renders the chart, without the labels, comments and commands that only Helm uses.
 render() {
   helm-4 template "$1" charts/bellwether --namespace "$namespace" --kube-version "$kubernetes" --skip-tests "${@:2}" |
     sed -E \
       -e '/^# Source: /d' \
+      -e '/name: BELLWETHER_TRIAL_ETCD_RECOVERY$/{n;s/value: .*/value: ""/}' \
       -e '/^ *(helm\.sh\/chart|app\.kubernetes\.io\/managed-by): /d' \
       -e '/^[[:space:]]*$/d'
 }

@@ -1,5 +1,6 @@
 //! Which pod is this sidecar's, and which labels it gets.
 
+use crate::input::shell_word;
 use crate::stores::kubernetes::ApiServerAccess;
 
 /// The pod of this sidecar.
@@ -14,6 +15,18 @@ pub struct OwnPod {
     pub namespace: Option<String>,
     /// `--container-name`: this sidecar's own container; `None`: unknown.
     pub container: Option<String>,
+}
+
+impl OwnPod {
+    /// The start of a shell command that runs this program in this container.
+    pub(crate) fn kubectl_exec(&self) -> String {
+        let namespace = self.namespace.as_ref().map(|name| format!(" -n {}", shell_word(name))).unwrap_or_default();
+        // The charts and the component give the container this name.
+        let container = shell_word(self.container.as_deref().unwrap_or("bellwether"));
+        let program = std::env::current_exe().unwrap_or_else(|_| "bellwether".into());
+        let (pod, program) = (shell_word(&self.name), shell_word(&program.to_string_lossy()));
+        format!("kubectl{namespace} exec -it {pod} -c {container} -- {program}")
+    }
 }
 
 /// The pod's label and events.

@@ -1,5 +1,5 @@
-//! Events about the pod: its candidate became leader, stopped leading, or saw a leader fail. Events may be lost, and
-//! never delay the label.
+//! Events about the pod: its candidate became leader, stopped leading, or has a warning for an operator. Events may be
+//! lost, and never delay the label.
 
 use std::collections::VecDeque;
 
@@ -11,10 +11,11 @@ use tokio::time::sleep;
 
 use super::cost_keeper::LabelledPod;
 use super::metadata::PodMetadata;
-use super::pods::Pods;
+use super::pods::{Pods, Selection};
 use crate::clock;
 use crate::election::Role;
 use crate::ids::{Identity, Term};
+use crate::input::printable;
 use crate::stores::kubernetes::ApiCode;
 use crate::time::WallTime;
 use crate::timestamps::timestamp;
@@ -30,6 +31,8 @@ const REPORTING_CONTROLLER: &str = "bellwether.dev/sidecar";
 const REPORTING_INSTANCE_BYTES_MAX: usize = 128;
 /// The API server's limit for a name, minus a dot and a time with 16 hexadecimal digits.
 const NAME_BYTES_MAX: usize = 253 - 17;
+/// The API server's limit for the note of an event.
+pub(crate) const NOTE_BYTES_MAX: usize = 1024;
 
 /// An event that is not sent yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,9 +43,19 @@ pub(super) struct PendingEvent {
 }
 
 impl PendingEvent {
-    pub(super) fn warning(note: String) -> Self {
-        Self { kind: "Warning", note, at: clock::now().wall }
+    pub(super) fn warning(note: &str) -> Self {
+        Self { kind: "Warning", note: shorten(printable(note)), at: clock::now().wall }
     }
+}
+
+/// Removes the middle of a note that is too long, because a warning begins with the fault and ends with the fix.
+fn shorten(mut note: String) -> String {
+    const GAP: &str = " [...] ";
+    if note.len() > NOTE_BYTES_MAX {
+        let kept = (NOTE_BYTES_MAX - GAP.len()) / 2;
+        note.replace_range(note.floor_char_boundary(kept)..note.ceil_char_boundary(note.len() - kept), GAP);
+    }
+    note
 }
 
 /// Collects events until the pod is known.
@@ -61,18 +74,22 @@ impl EventRecorder {
     }
 
     /// Returns a sender for events that follow from no change of role, and the task that hands them to [`post`] once the
-    /// pod is labelled. The task runs until the sender is dropped.
+    /// pod is known. The task runs until the sender is dropped.
     pub(super) fn forwarder(
         &self,
-        mut labelled: watch::Receiver<Option<LabelledPod>>,
+        mut pods: Pods,
+        labelled: watch::Receiver<Option<LabelledPod>>,
     ) -> (mpsc::Sender<PendingEvent>, impl Future<Output = ()> + use<>) {
         let (sender, mut waiting) = mpsc::channel(WAITING_MAX);
         let (identity, to_post) = (self.identity.clone(), self.sender.clone());
         let task = async move {
+            let mut own = None;
             while let Some(pending_event) = waiting.recv().await {
-                if let Ok(Some(own)) = labelled.wait_for(Option::is_some).await.as_deref() {
-                    to_post.try_send(event(&pending_event, &identity, &own.pod, &own.namespace)).ok();
-                }
+                let (pod, namespace) = match &own {
+                    Some(known) => known,
+                    None => own.insert(own_pod(&mut pods, &labelled).await),
+                };
+                to_post.try_send(event(&pending_event, &identity, pod, namespace)).ok();
             }
         };
         (sender, task)
@@ -107,6 +124,22 @@ impl EventRecorder {
     pub(super) fn send_pending(&mut self, pod: &PodMetadata, namespace: &str) {
         for pending_event in self.waiting.drain(..) {
             self.sender.try_send(event(&pending_event, &self.identity, pod, namespace)).ok();
+        }
+    }
+}
+
+/// This sidecar's pod and its namespace. The labeller knows them only while the pod shows a role.
+async fn own_pod(pods: &mut Pods, labelled: &watch::Receiver<Option<LabelledPod>>) -> (PodMetadata, String) {
+    let mut backoff = pods.backoff();
+    loop {
+        if let Some(own) = &*labelled.borrow() {
+            return (own.pod.clone(), own.namespace.clone());
+        }
+        match pods.list(Selection::Own).await {
+            Ok(mut list) => {
+                return (list.pods.pop().expect("a list of the own pod has it, or fails"), pods.namespace().to_owned());
+            }
+            Err(fault) => sleep(backoff.after(&fault)).await,
         }
     }
 }
@@ -170,5 +203,16 @@ fn event(pending_event: &PendingEvent, identity: &Identity, pod: &PodMetadata, n
         reporting_instance: Some(instance[..short].to_owned()),
         type_: Some(pending_event.kind.into()),
         ..Event::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_warning_keeps_its_fault_and_its_fix() {
+        let note = PendingEvent::warning(&format!("fault\n{}; fix", "€".repeat(NOTE_BYTES_MAX))).note;
+        assert!(note.len() <= NOTE_BYTES_MAX && note.starts_with("fault\\n€") && note.ends_with("€; fix"), "{note}");
     }
 }

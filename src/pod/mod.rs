@@ -36,9 +36,11 @@ pub use self::check::check_label;
 pub use self::config::{LabelConfig, LabelOffReason, Labels, OwnPod, PodLabelConfig};
 use crate::election::{LockCheck, Participation, Publication};
 use crate::ids::Identity;
+pub(crate) use events::NOTE_BYTES_MAX;
 use events::{EventRecorder, PendingEvent};
 use labeller::Labeller;
 use pods::Pods;
+pub(crate) use pods::is_pod_missing;
 use report::ReportSender;
 pub use report::{KubernetesReport, PodLife};
 pub(crate) use rollout::{OtherRevisions, TemplateRevision};
@@ -112,9 +114,7 @@ impl PodLabel {
 
     /// Records a Warning event about the pod. Never waits, and drops the event if too many are waiting.
     pub fn warn(&self, note: String) {
-        if let Some(running) = &self.0 {
-            running.warnings.try_send(PendingEvent::warning(note)).ok();
-        }
+        self.warner()(note);
     }
 
     /// [`warn`](Self::warn) for another task. It does not keep [`finish`](Self::finish) waiting.
@@ -122,7 +122,7 @@ impl PodLabel {
         let warnings = self.0.as_ref().map(|running| running.warnings.downgrade());
         move |note| {
             if let Some(warnings) = warnings.as_ref().and_then(mpsc::WeakSender::upgrade) {
-                warnings.try_send(PendingEvent::warning(note)).ok();
+                warnings.try_send(PendingEvent::warning(&note)).ok();
             }
         }
     }
@@ -158,7 +158,7 @@ impl LabelTasks {
         let (to_lock_check, other_leaders) = mpsc::channel(1);
         let pods = || Pods::new(config.clone(), to_driver.clone());
         let mut tasks = JoinSet::new();
-        let (warnings, forwarder) = event_recorder.forwarder(labelled.clone());
+        let (warnings, forwarder) = event_recorder.forwarder(pods(), labelled.clone());
         tasks.spawn(forwarder);
         tasks.spawn(labeller::run(
             Labeller::new(pods(), to_driver.clone(), event_recorder, to_cost_keeper, to_lock_check),

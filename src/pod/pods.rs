@@ -16,6 +16,7 @@ use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
 use super::metadata::PodMetadata;
 use super::report::{KubernetesReport, ReportSender};
 use super::{LabelConfig, Labels};
+use crate::input::check_pod_name;
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, Clients, with_timeout};
 
 /// The most pods with the leader's label in one list. Normally there is one, or two after a crash. If another program
@@ -296,6 +297,13 @@ impl Pods {
             Err(fault) => Err(self.report_failure(Selection::Own, fault).await),
         }
     }
+}
+
+/// Whether the API server says that this sidecar's namespace has no pod of this name.
+pub(crate) async fn is_pod_missing(config: &LabelConfig, name: &str) -> bool {
+    // The name can come from a store, and becomes a part of the request's path.
+    check_pod_name(name).is_ok()
+        && matches!(Pods::for_dry_runs(config.clone()).get(Selection::Others, name).await, Ok(None))
 }
 
 fn in_core_group(event: Event) -> CoreEvent {

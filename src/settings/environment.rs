@@ -3,11 +3,14 @@
 use std::net::IpAddr;
 
 use crate::input::{StoreEnvironment, text_of};
+use crate::survey::TrialEtcd;
 
 /// The election's label of this pod, from the downward API. It has no flag, because an empty value has a meaning.
 pub const POD_ELECTION_VARIABLE: &str = "BELLWETHER_POD_ELECTION";
 /// The name of this pod's Job, from the downward API. It is empty in other pods.
 pub const POD_JOB_VARIABLE: &str = "BELLWETHER_POD_JOB";
+/// The chart sets this if the store is its trial etcd: to the commands for a loss of its data, or to nothing.
+pub const TRIAL_ETCD_VARIABLE: &str = "BELLWETHER_TRIAL_ETCD_RECOVERY";
 /// The variable of a sidecar's `--session-ttl`.
 pub(super) const SESSION_TTL_VARIABLE: &str = "BELLWETHER_SESSION_TTL";
 
@@ -23,6 +26,8 @@ pub struct ProcessEnvironment {
     pub pod_lacks_election_label: bool,
     /// Whether `BELLWETHER_POD_JOB` names a Job.
     pub pod_is_of_job: bool,
+    /// What `BELLWETHER_TRIAL_ETCD_RECOVERY` says.
+    pub trial_etcd: Option<TrialEtcd>,
     /// Whether this is a command or a hook of bellwether. `BELLWETHER_EPOCH` then belongs to that term.
     pub has_term: bool,
     /// Whether `BELLWETHER_FAILOVER_TIME` is set.
@@ -44,6 +49,8 @@ impl ProcessEnvironment {
             host_name: nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned(),
             pod_lacks_election_label: std::env::var_os(POD_ELECTION_VARIABLE).is_some_and(|label| label.is_empty()),
             pod_is_of_job: text_of(POD_JOB_VARIABLE).is_some(),
+            trial_etcd: std::env::var_os(TRIAL_ETCD_VARIABLE)
+                .map(|_| TrialEtcd { recovery: text_of(TRIAL_ETCD_VARIABLE) }),
             has_term: text_of("BELLWETHER_TERM").is_some(),
             has_failover_time: text_of("BELLWETHER_FAILOVER_TIME").is_some(),
             session_ttl: text_of(SESSION_TTL_VARIABLE),

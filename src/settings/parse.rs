@@ -96,6 +96,7 @@ impl Config {
             },
             preference: preference?,
             pod_is_of_job: environment.pod_is_of_job,
+            trial_etcd: environment.trial_etcd.clone(),
             app_health,
             http: HttpConfig { listen, allow_remote_resign: allow_remote_resign? },
             telemetry: telemetry?,

@@ -21,6 +21,7 @@ pub(crate) fn outside_a_cluster() -> ProcessEnvironment {
         host_name: "web-0".into(),
         pod_lacks_election_label: false,
         pod_is_of_job: false,
+        trial_etcd: None,
         has_term: false,
         has_failover_time: false,
         session_ttl: None,

@@ -11,6 +11,7 @@ use crate::heartbeat::HeartbeatConfig;
 use crate::ids::Priority;
 use crate::leader_port::LeaderPortConfig;
 use crate::pod::{LabelOffReason, PodLabelConfig};
+use crate::survey::TrialEtcd;
 use crate::telemetry::logs::LogConfig;
 use crate::work::WorkConfig;
 
@@ -23,6 +24,8 @@ pub struct Config {
     pub preference: Preference,
     /// The environment says that the pod is a Job's.
     pub pod_is_of_job: bool,
+    /// The environment says that the store is the chart's trial etcd.
+    pub trial_etcd: Option<TrialEtcd>,
     /// How to check the application's health; `None`: it is not checked, and the application counts as healthy.
     pub app_health: Option<AppHealthConfig>,
     /// The local API.

@@ -19,7 +19,7 @@ use crate::api::{
     install_sigcont_handler, listen_on, raise_open_file_limit,
 };
 use crate::clock;
-use crate::driver::{Election, ElectionConfig};
+use crate::driver::Election;
 use crate::election::{AppHealthCheck, HeartbeatKey, Participation, Peer, Recovery, Settings};
 use crate::health::{AppHealthConfig, AppProbes};
 use crate::heartbeat::{Heartbeat, HeartbeatConfig};
@@ -27,9 +27,9 @@ use crate::ids::{Address, Nonce};
 use crate::input::HumanDuration;
 use crate::jobs::Jobs;
 use crate::leader_port::{self, BoundPort, LeaderPortConfig};
-use crate::pod::PodLabel;
+use crate::pod::{PodLabel, PodLabelConfig};
 use crate::signals::{Signals, restore_default_sigchld};
-use crate::survey::{StoreReader, Suspicion, warn_of_long_waits};
+use crate::survey::{Obstacles, StoreReader, Suspicion, warn_of_long_waits, warn_of_missing_holder};
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
 use crate::telemetry::report::Reporter;
 use crate::work::{OrphanReaper, Work};
@@ -84,6 +84,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let first_view = Arc::clone(&election.views().borrow());
     let leader_port =
         bound_port.map(|port| port.serve(me.name(), Arc::clone(&shared), &metrics, first_view, port_files));
+    let suspicion = start_warnings(config, &election, &pod_label, reader, &mut listeners);
     Ok(Process {
         election,
         heartbeat: heartbeat.map(|((port, key), refusals)| Heartbeat::start(port, key, refusals)),
@@ -96,7 +97,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         shared,
         metrics,
         reporter: Reporter::to_stdout(me, &config.pod_label, config.runs_a_command()),
-        suspicion: watch_holder(me, reader, &mut listeners),
+        suspicion,
         unlogged: Vec::new(),
         signals,
         commands,
@@ -116,10 +117,30 @@ fn serve(local_api: BoundServer, telemetry: BoundServer, shared: &Arc<Shared>) -
     listeners
 }
 
-fn watch_holder(me: &ElectionConfig, reader: Arc<StoreReader>, tasks: &mut JoinSet<HttpError>) -> Suspicion {
-    let check = Arc::new(Notify::new());
+/// Starts the tasks that explain why nobody leads.
+fn start_warnings(
+    config: &Config,
+    election: &Election,
+    pod_label: &PodLabel,
+    reader: Arc<StoreReader>,
+    tasks: &mut JoinSet<HttpError>,
+) -> Suspicion {
+    let (me, check) = (&config.election, Arc::new(Notify::new()));
+    let pod = if let PodLabelConfig::On(label) = &config.pod_label {
+        let obstacles = Obstacles {
+            me: me.clone(),
+            reader: Arc::clone(&reader),
+            views: election.views(),
+            trial_etcd: config.trial_etcd.clone(),
+        };
+        tasks.spawn(obstacles.warn(pod_label.warner()));
+        tasks.spawn(warn_of_missing_holder(me.clone(), (**label).clone(), Arc::clone(&reader), pod_label.warner()));
+        Some(label.pod.clone())
+    } else {
+        None
+    };
     tasks.spawn(Arc::clone(&reader).close_when_idle());
-    tasks.spawn(warn_of_long_waits(Arc::clone(&reader), Arc::clone(&check)));
+    tasks.spawn(warn_of_long_waits(Arc::clone(&reader), Arc::clone(&check), pod, pod_label.warner()));
     Suspicion::new(reader, me.identity.clone(), check, clock::now().boot)
 }
 

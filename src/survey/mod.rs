@@ -1,11 +1,15 @@
-//! Explains to people why a lock is not free although nobody seems to lead. `bellwether status` and a standby's log both
-//! use this. The election never acts on it.
+//! Explains to people why nobody seems to lead. `bellwether status`, a standby's log and the pod's Warning events use this.
+//! The election never acts on it.
 
+mod missing_holder;
+mod obstacles;
 mod reader;
 mod suspicion;
 mod wait;
 mod warning;
 
+pub use self::missing_holder::warn_of_missing_holder;
+pub use self::obstacles::{Obstacles, TrialEtcd};
 pub use self::reader::{StoreReader, StoreReading};
 pub use self::suspicion::Suspicion;
 pub use self::wait::{LockWait, Silence, WaitReason};

@@ -68,7 +68,7 @@ impl LockWait {
         Some(Self { reason: WaitReason::ServerChanged, lease_s: lease.as_secs(), remaining_s: None })
     }
 
-    fn for_silent(holder: &LockHolder, now: WallTime) -> Option<Self> {
+    pub(super) fn for_silent(holder: &LockHolder, now: WallTime) -> Option<Self> {
         let silent_for = holder.unrenewed_for?;
         let silence = Silence {
             holder: holder.identity.to_string(),
@@ -97,13 +97,18 @@ impl LockWait {
     /// The cause, the length of the wait, and the way to end it if that would be faster.
     #[must_use]
     pub fn sentences(&self) -> Vec<String> {
-        let interval = Duration::from_millis(self.silence().map_or(0, |silence| silence.renewal_interval_ms));
-        let left = Duration::from_secs(self.remaining_s.unwrap_or(self.lease_s));
-        let remedy = (left >= LONG_WAIT_MIN.max(watch_time(interval))).then(|| self.remedy());
-        [self.cause(), self.length()].into_iter().chain(remedy).collect()
+        self.sentences_with(self.cause(), "bellwether")
     }
 
-    fn cause(&self) -> String {
+    /// `program` is the start of the command that ends the wait.
+    pub(super) fn sentences_with(&self, cause: String, program: &str) -> Vec<String> {
+        let interval = Duration::from_millis(self.silence().map_or(0, |silence| silence.renewal_interval_ms));
+        let left = Duration::from_secs(self.remaining_s.unwrap_or(self.lease_s));
+        let remedy = (left >= LONG_WAIT_MIN.max(watch_time(interval))).then(|| self.remedy(program));
+        [cause, self.length()].into_iter().chain(remedy).collect()
+    }
+
+    pub(super) fn cause(&self) -> String {
         let Some(Silence { holder, silent_for_s, renewal_interval_ms, interval_is_assumed, .. }) = self.silence()
         else {
             return "PostgreSQL has restarted or failed over since the lock was last written, and may have lost the claim of a leader".into();
@@ -118,14 +123,14 @@ impl LockWait {
         )
     }
 
-    fn remedy(&self) -> String {
+    fn remedy(&self, program: &str) -> String {
         let (condition, flag) = match self.silence() {
             Some(Silence { holder, .. }) => {
                 (format!("{holder} and its work are dead"), format!(" --leader {}", shell_word(holder)))
             }
             None => ("no replica leads and no leader's work still runs".into(), String::new()),
         };
-        format!("only if {condition}, end the wait with: bellwether force-release{flag}")
+        format!("only if {condition}, end the wait with: {program} force-release{flag}")
     }
 
     fn length(&self) -> String {

@@ -10,6 +10,7 @@ use tracing::{debug, warn};
 use super::reader::{StoreReader, StoreReading};
 use super::wait::{LONG_WAIT_MIN, LockWait};
 use crate::input::printable;
+use crate::pod::OwnPod;
 
 /// After an outage of the store, a live leader gets this time to renew before it is reported.
 const CONFIRMATION_DELAY: Duration = Duration::from_secs(5);
@@ -18,8 +19,14 @@ const ROUNDING_DELAY: Duration = Duration::from_secs(2);
 /// One check needs three reads. The others are for failures.
 const READS_MAX: usize = 6;
 
-/// Checks the holder whenever `check` is notified, and logs each long wait once. It never returns.
-pub async fn warn_of_long_waits<Never>(reader: Arc<StoreReader>, check: Arc<Notify>) -> Never {
+/// Checks the holder whenever `check` is notified, and reports each long wait once: in the log, and in an event if there
+/// is a `pod`. It never returns.
+pub async fn warn_of_long_waits<Never>(
+    reader: Arc<StoreReader>,
+    check: Arc<Notify>,
+    pod: Option<OwnPod>,
+    record_event: impl Fn(String),
+) -> Never {
     let mut reported = None;
     loop {
         check.notified().await;
@@ -37,6 +44,9 @@ pub async fn warn_of_long_waits<Never>(reader: Arc<StoreReader>, check: Arc<Noti
         let which = (wait.silence().map(|silence| silence.term), *reader.own_wait.borrow());
         if wait.remaining_s >= Some(LONG_WAIT_MIN.as_secs()) && reported.replace(which) != Some(which) {
             warn!("{}", printable(&wait.sentences().join("; ")));
+            if let Some(pod) = &pod {
+                record_event(wait.sentences_with(wait.cause(), &pod.kubectl_exec()).join("; "));
+            }
         }
     }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use support::kubernetes::kubernetes_binary;
 use support::{Proxy, wait_for, wait_for_some};
 
-use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture};
+use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture, pod_options};
 
 /// The maximum number of events of one sidecar that wait for the API server.
 const WAITING_MAX: usize = 8;
@@ -30,6 +30,20 @@ fn wait_for_notes(fixture: &PodFixture, pod: &str, expected: &[&str]) -> Result<
     all.with_context(|| format!("{seen:?}"))?;
     ensure!(seen == expected, "{seen:?}");
     Ok(())
+}
+
+/// The notes of the Warning events on a pod.
+pub fn warnings(fixture: &PodFixture, pod: &str) -> Result<Vec<String>> {
+    let events = fixture.admin().events(&fixture.namespace)?.into_iter();
+    let of_pod = events.filter(|event| event["regarding"]["name"] == pod && event["type"] == "Warning");
+    Ok(of_pod.map(|event| event["note"].as_str().unwrap_or_default().to_owned()).collect())
+}
+
+/// Waits for the first Warning event on a pod, which must contain all these words.
+pub fn wait_for_warning(fixture: &PodFixture, pod: &str, words: &[&str]) -> Result<String> {
+    let note = wait_for_some(&format!("a warning on {pod}"), || Ok(warnings(fixture, pod)?.into_iter().next()))?;
+    ensure!(words.iter().all(|it| note.contains(it)), "{pod}: expected {words:?} in: {note}");
+    Ok(note)
 }
 
 fn time(event: &Value) -> Result<Timestamp> {
@@ -125,6 +139,21 @@ async fn events_of_an_outage_are_limited_and_sent_once_afterwards_with_their_ori
         wait_for("the latest event has arrived", || Ok(is_last(&notes(&fixture, pod)?)))?;
         let notes = notes(&fixture, pod)?;
         ensure!(notes.len() == before + WAITING_MAX + 1, "{notes:#?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_wiped_store_is_a_warning_with_the_steps_to_recover() -> Result<()> {
+    let mut fixture = PodFixture::settled_with(&["web-0"]).await?;
+    for (pod, commands) in [("web-1", "the chart's commands".to_owned()), ("web-2", "too long ".repeat(120))] {
+        fixture.create(&pod_options(pod))?;
+        fixture.start(pod, |options| options.with_env("BELLWETHER_TRIAL_ETCD_RECOVERY", &commands))?;
+        fixture.sidecar(pod)?.wait_until_in_line()?;
+    }
+    fixture.etcd.wipe().await?;
+    for (pod, steps) in [("web-0", "--epoch 1"), ("web-1", "the chart's commands"), ("web-2", "--epoch 1")] {
+        wait_for_warning(&fixture, pod, &[steps])?;
     }
     Ok(())
 }

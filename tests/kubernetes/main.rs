@@ -31,6 +31,7 @@ mod slow {
     mod chart_versions;
     mod manifests;
     mod policy;
+    mod warnings;
 }
 
 mod trials {

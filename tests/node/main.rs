@@ -22,6 +22,7 @@ mod namespace_admin;
 mod nodes;
 mod postgres;
 mod requests;
+mod reset;
 mod rollout_gate;
 mod rollouts;
 mod scenario;

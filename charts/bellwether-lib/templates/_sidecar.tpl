@@ -173,6 +173,9 @@ token, with election.neverLead, and if the user's own flags or variables set one
     {{- end -}}
   {{- end -}}
 {{- end -}}
+{{- if and $config.appHealth.containers (regexMatch "^pod([?]|$)" $target) -}}
+  {{- $target = printf "%s%scontainers=%s" $target (eq $target "pod" | ternary "?" "&") (join "," $config.appHealth.containers) -}}
+{{- end -}}
 {{- $target -}}
 {{- end }}
 
@@ -237,6 +240,11 @@ once. Kubernetes 1.28 sends SIGTERM to both together.
 # Pods in a sandbox, such as Kata or gVisor, have their own boot ids, but are lost with their node.
 - name: BELLWETHER_MACHINE
   valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+{{- end }}
+{{- if and $settings.labelled (hasKey (index . 0) "trialRecovery") }}
+# The trial etcd starts with this pod, so a Warning event about it waits longer. The value may hold commands for a loss of its data.
+- name: BELLWETHER_TRIAL_ETCD_RECOVERY
+  value: {{ (index . 0).trialRecovery | quote }}
 {{- end }}
 - name: BELLWETHER_TELEMETRY
   value: {{ printf "%s:%d" $config.telemetry.host (int $config.telemetry.port) | quote }}

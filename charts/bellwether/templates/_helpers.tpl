@@ -116,6 +116,9 @@ target port is replaced by its number, because the library does not know the con
 -}}
 {{- /* The check is here because every template that a contradiction could break uses these arguments. */ -}}
 {{- include "bellwether.app.check" (list . (merge (dict "root" .) $arguments)) -}}
+{{- if eq (include "bellwether.app.onTrial" .) "true" -}}
+  {{- $_ := set $arguments "trialRecovery" (include "bellwether.app.trialRecovery" (merge (dict "root" .) $arguments)) -}}
+{{- end -}}
 {{- toYaml $arguments -}}
 {{- end }}
 

@@ -90,6 +90,7 @@ impl Replicas {
         self.admin().create_pod(&self.namespace, pod)?;
         let mount = self.server().mount_token(&self.namespace, &pod.name)?;
         let proxy = Proxy::start(self.server().address())?;
+        self.pods.retain(|earlier| earlier.name != pod.name);
         self.pods.push(Pod { name: pod.name.clone(), mount, proxy });
         Ok(())
     }

@@ -1,0 +1,199 @@
+//! Warning events about faults that keep this sidecar from leading until a person acts. The log reports each fault at once.
+//! An event comes only when the fault has lasted.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::reader::StoreReader;
+use crate::driver::ElectionConfig;
+use crate::election::etcd::CallErrorKind;
+use crate::election::{EndpointHealth, NotLeading, StoreContact, View};
+use crate::pod::NOTE_BYTES_MAX;
+use crate::stores::contract::Verdict;
+
+/// A restart or a failover of a store takes less, and so does a new Role until it is in force.
+const STORE_DELAY: Duration = Duration::from_secs(20);
+/// The trial etcd is installed with the sidecars, and may wait for its image and its volume. Helm waits five minutes.
+const TRIAL_ETCD_START_TIMEOUT: Duration = Duration::from_mins(3);
+/// An application that has crashed once is healthy again within this time.
+const APPLICATION_DELAY: Duration = Duration::from_mins(1);
+/// For each request of a test of the store. A login to a distant server takes about a second.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after a test of the store that has found nothing. Each test opens connections.
+const RETEST_DELAY: Duration = Duration::from_mins(1);
+/// Each kind of warning is recorded this seldom. The API server keeps an event for an hour, so a lasting fault always has one.
+const REPEAT_INTERVAL: Duration = Duration::from_mins(30);
+
+/// The store is an etcd that the chart has installed together with the sidecars.
+#[derive(Clone, Debug)]
+pub struct TrialEtcd {
+    /// The shell commands that stop all sidecars and raise the epoch, if the chart knows them.
+    pub recovery: Option<String>,
+}
+
+/// Follows the views of a candidate.
+#[derive(Debug)]
+pub struct Obstacles {
+    /// The election and the candidate.
+    pub me: ElectionConfig,
+    /// Reads its store.
+    pub reader: Arc<StoreReader>,
+    /// Its views.
+    pub views: watch::Receiver<Arc<View>>,
+    /// `None` for any other store.
+    pub trial_etcd: Option<TrialEtcd>,
+}
+
+impl Obstacles {
+    /// Records the events, and never returns.
+    pub async fn warn<Never>(self, record_event: impl Fn(String)) -> Never {
+        tokio::select! {
+            never = self.repeat(|| self.unusable_store(), &record_event) => never,
+            never = self.repeat(|| self.reset_store(), &record_event) => never,
+            never = self.repeat(|| self.unhealthy_application(), &record_event) => never,
+        }
+    }
+
+    async fn repeat<Never, Note: Future<Output = String>>(
+        &self,
+        next: impl Fn() -> Note,
+        record_event: impl Fn(String),
+    ) -> Never {
+        loop {
+            let note = next().await;
+            // `helm uninstall` removes the store and the permissions while the pods end.
+            if self.views.borrow().ends_by.is_none() {
+                record_event(note);
+            }
+            sleep(REPEAT_INTERVAL).await;
+        }
+    }
+
+    async fn unusable_store(&self) -> String {
+        if self.trial_etcd.is_some() {
+            timeout(TRIAL_ETCD_START_TIMEOUT, self.wait_for(is_connected)).await.ok();
+        }
+        loop {
+            // Reads can succeed between refused writes, so a refusal need not show all the time.
+            let refused = async {
+                self.wait_for(is_refused).await;
+                sleep(STORE_DELAY).await;
+                self.wait_for(is_refused).await
+            };
+            tokio::select! {
+                _ = refused => {}
+                // Jeopardy or an unhealthy application hides a refusal, but no leader is known then.
+                _ = self.wait_until_lasting(STORE_DELAY, |view| !is_connected(view) || view.leader.is_none()) => {}
+            }
+            let cause = self.test_store().await;
+            let view = Arc::clone(&self.views.borrow());
+            if !is_reset(&view)
+                && let Some(cause) = cause.or_else(|| refusal(&view).map(NotLeading::sentence))
+            {
+                return format!("this sidecar cannot use {}: {cause}", self.me.lock().title);
+            }
+            sleep(RETEST_DELAY).await;
+        }
+    }
+
+    /// The first failure that `bellwether check` would report, with its fix.
+    async fn test_store(&self) -> Option<String> {
+        let request = self.me.check_request(REQUEST_TIMEOUT);
+        let mut found = self.me.store.check_servers(&request).await;
+        if !found.has_failed() {
+            found = self.me.store.check_access(&request).await;
+        }
+        if let Some(failure) = found.0.into_iter().find(|finding| finding.verdict == Verdict::Failed) {
+            return Some(failure.message);
+        }
+        // Only a read of the election finds a damaged record.
+        self.reader.read().await.err().map(|error| error.to_string())
+    }
+
+    async fn reset_store(&self) -> String {
+        self.wait_for(is_reset).await;
+        let commands = self.trial_etcd.as_ref().and_then(|etcd| etcd.recovery.as_ref());
+        let with_commands = commands.map(|commands| {
+            format!(
+                "the trial etcd has lost its data, so nobody leads until you stop all pods and raise election.epoch, also \
+                 in your values file. With Argo CD, Flux or KEDA, follow docs/runbooks/BellwetherStoreReset.md. Otherwise \
+                 run, where you ran helm install: {commands}"
+            )
+        });
+        // Commands with a part missing would not be safe to run.
+        with_commands.filter(|note| note.len() <= NOTE_BYTES_MAX).unwrap_or_else(|| {
+            format!(
+                "the store was wiped or restored, so this sidecar does not lead. If its address leads to the wrong server, \
+                 such as a former primary, keep the epoch and follow docs/runbooks/BellwetherStoreReset.md. Otherwise stop \
+                 all sidecars of the election, wait until their pods are gone, and start them with --epoch {} \
+                 (election.epoch in the charts)",
+                self.me.epoch.0.saturating_add(1)
+            )
+        })
+    }
+
+    async fn unhealthy_application(&self) -> String {
+        let is_the_obstacle = |view: &View| {
+            is_connected(view) && view.leader.is_none() && matches!(view.not_leading, Some(NotLeading::AppUnhealthy(_)))
+        };
+        let view = self.wait_until_lasting(APPLICATION_DELAY, is_the_obstacle).await;
+        let why = view.not_leading.as_ref().expect("the condition requires a reason").sentence();
+        format!("nobody leads, and this replica cannot because {why}")
+    }
+
+    /// Returns a view with this condition, after all views have had it for this time.
+    async fn wait_until_lasting(&self, time: Duration, condition: fn(&View) -> bool) -> Arc<View> {
+        loop {
+            self.wait_for(condition).await;
+            if timeout(time, self.wait_for(|view| !condition(view))).await.is_err() {
+                return self.wait_for(condition).await;
+            }
+        }
+    }
+
+    async fn wait_for(&self, condition: impl Fn(&View) -> bool) -> Arc<View> {
+        let found = self.views.clone().wait_for(|view| condition(view)).await.map(|view| Arc::clone(&view));
+        match found {
+            Ok(view) => view,
+            Err(_election_ended) => std::future::pending().await,
+        }
+    }
+}
+
+fn is_connected(view: &View) -> bool {
+    view.contact == StoreContact::Connected
+}
+
+fn is_reset(view: &View) -> bool {
+    view.second_lock == Some(NotLeading::StoreReset)
+}
+
+/// Whether the store responds, but does not let this sidecar take its part.
+fn is_refused(view: &View) -> bool {
+    use CallErrorKind::{NoSpace, PermissionDenied, Unauthenticated};
+    let refuses = |health: &_| {
+        matches!(health, &EndpointHealth::Failing { kind: NoSpace | PermissionDenied | Unauthenticated, .. })
+    };
+    refusal(view).is_some() || view.endpoints.iter().any(|endpoint| refuses(&endpoint.health))
+}
+
+/// The reason not to lead, if it is a state of the store. The test of the store does not find all of these.
+fn refusal(view: &View) -> Option<&NotLeading> {
+    view.not_leading.as_ref().filter(|why| {
+        matches!(
+            why,
+            NotLeading::ApiServerRefuses(_)
+                | NotLeading::StoreRefuses(_)
+                | NotLeading::SeveralClusters
+                | NotLeading::OtherLayout
+                | NotLeading::UnsupportedServer(_)
+                | NotLeading::EtcdCorrupt
+                | NotLeading::EtcdNoSpace
+                | NotLeading::LockWithoutLease(_)
+                | NotLeading::Coordinated
+        )
+    })
+}
