@@ -442,6 +442,8 @@ appHealth:
   # To probe the application, use `http://localhost:8080/healthz`, `tcp://localhost:5432`, `unix:<socket>?path=/healthz` or `file:<path>`.
   # A socket or file needs a volume that both containers mount. `exec:<command>` needs a shell, which the sidecar image does not have.
   target: pod
+  # -- Names of the containers that must run for `target: pod`, so that a crashing log shipper does not count. Default: all containers
+  containers: []
   # -- Time between health probes of your application. Default: `2s`
   # This value and the following ones apply to probes, not to `target: pod`.
   interval: ""

@@ -109,6 +109,8 @@
   message: appHealth.target is empty, so interval, timeout and startGrace have no effect
 - arguments: --set 'label.enabled=false,appHealth.target=pod?ready=true'
   message: needs an API token, and there is none because label.enabled is false
+- arguments: --set 'appHealth.target=tcp://localhost:80,appHealth.containers={app}'
+  message: appHealth.containers has no effect
 - arguments: --set appHealth.interval=1s
   message: appHealth.target is pod, which has none
 - arguments: --set election.neverLead=true --set appHealth.target=tcp://localhost:80

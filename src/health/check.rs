@@ -45,8 +45,11 @@ async fn judge_pod(config: &PodHealthConfig) -> Result<(), String> {
     };
     let (mut runs, now) = (ContainerRuns::default(), clock::now().boot);
     runs.update(&pod, true, now);
-    match judge(&pod, &runs, &HealthRules { own: config.pod.container.clone(), ready: config.options.needs_ready }, now)
-    {
+    let mut rules = HealthRules::of(config);
+    if let Some(wrong) = rules.drop_wrong_names(&pod) {
+        return Err(wrong);
+    }
+    match judge(&pod, &runs, &rules, now) {
         // A container that runs is undecided only because it was restarted at some time.
         PodJudgement::Healthy | PodJudgement::Undecided(_) => Ok(()),
         PodJudgement::NotStarted(cause) | PodJudgement::Unhealthy(cause) => {

@@ -136,26 +136,30 @@ pub struct PodHealthConfig {
 
 impl fmt::Display for PodHealthConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match (self.options.needs_ready, self.options.prefers_ready) {
-            (false, true) => "pod",
-            (true, true) => "pod?ready=true",
-            (false, false) => "pod?prefer-ready=false",
-            (true, false) => "pod?ready=true&prefer-ready=false",
-        })
+        let PodOptions { needs_ready, prefers_ready, containers } = &self.options;
+        let options = [
+            needs_ready.then(|| "ready=true".to_owned()),
+            (!prefers_ready).then(|| "prefer-ready=false".to_owned()),
+            containers.as_ref().map(|names| format!("containers={}", names.join(","))),
+        ];
+        let options: Vec<_> = options.into_iter().flatten().collect();
+        write!(f, "pod{}{}", if options.is_empty() { "" } else { "?" }, options.join("&"))
     }
 }
 
-/// What the readiness of the pod means.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Which containers count, and what the readiness of the pod means.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodOptions {
     /// `ready`: the application is healthy only while the containers are ready.
     pub needs_ready: bool,
     /// `prefer-ready`: the pod's condition and its deletion decide who leads next.
     pub prefers_ready: bool,
+    /// `containers`: only these decide whether the application is healthy; `None`: all do.
+    pub containers: Option<Vec<String>>,
 }
 
 impl Default for PodOptions {
     fn default() -> Self {
-        Self { needs_ready: false, prefers_ready: true }
+        Self { needs_ready: false, prefers_ready: true, containers: None }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::config::PodHealthConfig;
 use crate::pod::{Container, ContainerState, PodState};
 use crate::time::Instant;
 
@@ -33,6 +34,37 @@ pub(super) struct HealthRules {
     pub(super) own: Option<String>,
     /// Containers must also be ready.
     pub(super) ready: bool,
+    /// The containers that count; `None`: all.
+    named: Option<Vec<String>>,
+}
+
+impl HealthRules {
+    pub(super) fn of(config: &PodHealthConfig) -> Self {
+        let PodHealthConfig { pod, options, .. } = config;
+        Self { own: pod.container.clone(), ready: options.needs_ready, named: options.containers.clone() }
+    }
+
+    /// Makes all containers count if a name is wrong, and returns a sentence about that. A typo must neither hide a crash
+    /// of the application, nor leave healthy pods without a leader.
+    pub(super) fn drop_wrong_names(&mut self, pod: &PodState) -> Option<String> {
+        let present: Vec<_> = pod.containers.iter().filter(|it| !self.is_own(it)).map(|it| it.name.as_str()).collect();
+        let wrong = self.named.as_ref()?.iter().find(|name| !present.contains(&name.as_str()))?;
+        let sentence = format!(
+            "--app-health names the container {wrong}, which is not one of the application's in spec.containers ({}), so \
+             all of those count; correct pod?containers= (appHealth.containers in the charts)",
+            present.join(", ")
+        );
+        self.named = None;
+        Some(sentence)
+    }
+
+    fn is_own(&self, container: &Container) -> bool {
+        self.own.as_ref() == Some(&container.name)
+    }
+
+    fn counts(&self, container: &Container) -> bool {
+        !self.is_own(container) && self.named.as_ref().is_none_or(|names| names.contains(&container.name))
+    }
 }
 
 /// The containers that run, and what was seen of their current run. There are never more than the pod has.
@@ -78,10 +110,22 @@ impl ContainerRuns {
 
 /// Judges the application by its worst container.
 pub(super) fn judge(pod: &PodState, runs: &ContainerRuns, rules: &HealthRules, now: Instant) -> PodJudgement {
-    let application = pod.containers.iter().filter(|container| rules.own.as_ref() != Some(&container.name));
+    let application = pod.containers.iter().filter(|container| rules.counts(container));
     let judged = application.map(|container| judge_container(container, runs, rules, now));
+    let is_any_healthy = judged.clone().any(|judgement| judgement == PodJudgement::Healthy);
     // If two are equally bad, the first one counts. Then the cause does not change when the other one does.
-    judged.fold(PodJudgement::Healthy, |worst, next| if next.rank() > worst.rank() { next } else { worst })
+    let mut worst =
+        judged.fold(PodJudgement::Healthy, |worst, next| if next.rank() > worst.rank() { next } else { worst });
+    if let PodJudgement::Unhealthy(cause) = &mut worst
+        && is_any_healthy
+        && rules.named.is_none()
+    {
+        cause.push_str(
+            " (if the leader does not need this container, list those that it needs in --app-health pod?containers=NAMES, \
+             or in the charts' appHealth.containers)",
+        );
+    }
+    worst
 }
 
 fn judge_container(container: &Container, runs: &ContainerRuns, rules: &HealthRules, now: Instant) -> PodJudgement {
@@ -210,11 +254,11 @@ mod tests {
     fn the_worst_container_counts_and_the_sidecars_own_does_not() {
         let statuses = [running("app", 0), waiting("helper", "PodInitializing"), ended("bellwether", 1)];
         let containers = ["app", "helper", "bellwether"];
-        let own = |own: Option<&str>| HealthRules { own: own.map(str::to_owned), ready: false };
+        let own = |own: Option<&str>| HealthRules { own: own.map(str::to_owned), ..HealthRules::default() };
         let classic = at_first_sight(&containers, &statuses, &own(Some("bellwether")));
         assert_eq!(classic, not_started("container helper: PodInitializing"));
         let unknown = at_first_sight(&containers, &statuses, &own(None));
-        assert_eq!(unknown, unhealthy("container bellwether: Error, exit code 1"));
+        assert!(matches!(unknown, PodJudgement::Unhealthy(cause) if cause.starts_with("container bellwether: Error")));
         assert_eq!(at_first_sight(&["bellwether"], &statuses[2..], &own(Some("bellwether"))), PodJudgement::Healthy);
     }
 

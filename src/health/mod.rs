@@ -60,6 +60,8 @@ pub enum AppHealthReport {
     /// All clients that could ask this sidecar have ended. This is the last report, and it comes only after
     /// [`AppProbes::stopping`].
     NobodyAsks,
+    /// A wrong setting, for a Warning event.
+    Warning(String),
     /// Something about the API server that an operator should know.
     ApiServer(KubernetesReport),
 }

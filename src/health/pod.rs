@@ -79,7 +79,13 @@ async fn judge_updates(
             Some(update) = updates.recv() => {
                 first = conditions.take(&update, clock::now().boot);
                 match update {
-                    PodUpdate::Pod(pod) => tracker.update_pod(pod, clock::now().boot),
+                    PodUpdate::Pod(pod) => {
+                        if let Some(wrong) = tracker.rules.drop_wrong_names(&pod) {
+                            warn!("{wrong}");
+                            first.push(AppHealthReport::Warning(wrong));
+                        }
+                        tracker.update_pod(pod, clock::now().boot);
+                    }
                     PodUpdate::ApiServer(report) => first.push(AppHealthReport::ApiServer(report)),
                     PodUpdate::Missing | PodUpdate::Unreadable => {}
                 }
@@ -113,7 +119,7 @@ struct PodHealthTracker {
 impl PodHealthTracker {
     fn new(config: &PodHealthConfig, now: Instant) -> Self {
         Self {
-            rules: HealthRules { own: config.pod.container.clone(), ready: config.options.needs_ready },
+            rules: HealthRules::of(config),
             runs: ContainerRuns::default(),
             pod: None,
             uid: None,

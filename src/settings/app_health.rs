@@ -37,7 +37,8 @@ flags! {
         /// connection. exec:<command> runs in /bin/sh and must exit with 0. file:<path>?max-age=10s needs a file no
         /// older than max-age. In Kubernetes, pod requires the pod's containers to be running, and prefers ready pods
         /// as the next leader. pod?prefer-ready=false drops that preference, and pod?ready=true requires readiness.
-        /// With pod, leave out the other health check flags [default: no check]
+        /// pod?containers=app,worker checks only these containers. With pod, leave out the other health check flags
+        /// [default: no check]
         app_health: Flag<String> = Takes::text("TARGET"),
         probes: ProbeFlags,
     }

@@ -1,7 +1,7 @@
 //! `--app-health pod`: the status of the pod shows whether its containers run.
 
 use crate::health::PodOptions;
-use crate::input::FaultPhrase;
+use crate::input::{FaultPhrase, check_container_name};
 
 /// Whether this target means the pod.
 pub(super) fn is_pod(text: &str) -> bool {
@@ -9,26 +9,39 @@ pub(super) fn is_pod(text: &str) -> bool {
 }
 
 pub(super) fn parse_pod(text: &str) -> Result<PodOptions, FaultPhrase> {
-    let (mut ready, mut prefer_ready) = (None, None);
+    let (mut options, mut seen) = (PodOptions::default(), Vec::new());
     for option in text.split_once('?').into_iter().flat_map(|(_, options)| options.split('&')) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
-        let setting = match name {
-            "ready" => &mut ready,
-            "prefer-ready" => &mut prefer_ready,
-            _ => return Err(format!("has the unknown option {name:?}; there are ready and prefer-ready").into()),
-        };
-        let Ok(value) = value.parse() else {
-            return Err(format!(
-                "has a {name} that is neither true nor false; write pod?{name}=true or pod?{name}=false"
-            )
-            .into());
-        };
-        if setting.replace(value).is_some() {
-            return Err(format!("has the option {name} twice; leave one out").into());
+        match name {
+            _ if seen.contains(&name) => return Err(format!("has the option {name} twice; leave one out").into()),
+            "ready" => options.needs_ready = parse_switch(name, value)?,
+            "prefer-ready" => options.prefers_ready = parse_switch(name, value)?,
+            "containers" => options.containers = Some(value.split(',').map(parse_container).collect::<Result<_, _>>()?),
+            _ => {
+                return Err(
+                    format!("has the unknown option {name:?}; there are ready, prefer-ready and containers").into()
+                );
+            }
         }
+        seen.push(name);
     }
-    let PodOptions { needs_ready, prefers_ready } = PodOptions::default();
-    Ok(PodOptions { needs_ready: ready.unwrap_or(needs_ready), prefers_ready: prefer_ready.unwrap_or(prefers_ready) })
+    Ok(options)
+}
+
+fn parse_switch(name: &str, value: &str) -> Result<bool, FaultPhrase> {
+    value.parse().map_err(|_| {
+        format!("has a {name} that is neither true nor false; write pod?{name}=true or pod?{name}=false").into()
+    })
+}
+
+fn parse_container(name: &str) -> Result<String, FaultPhrase> {
+    if check_container_name(name).is_err() {
+        return Err(format!(
+            "has {name:?}, which cannot be the name of a container; write for example pod?containers=app,worker"
+        )
+        .into());
+    }
+    Ok(name.to_owned())
 }
 
 #[cfg(test)]
@@ -44,13 +57,18 @@ mod tests {
             ("pod?prefer-ready=false", false, false),
             ("pod?prefer-ready=false&ready=true", true, false),
         ] {
-            assert!(is_pod(text) && parse_pod(text) == Ok(PodOptions { needs_ready, prefers_ready }), "{text}");
+            assert!(
+                is_pod(text) && parse_pod(text) == Ok(PodOptions { needs_ready, prefers_ready, containers: None }),
+                "{text}"
+            );
         }
         for (text, fault) in [
             ("pod?ready", "write pod?ready=true"),
             ("pod?prefer-ready=no", "neither true nor false"),
             ("pod?ready=true&ready=false", "twice"),
-            ("pod?max-age=1s", "unknown option \"max-age\"; there are ready and prefer-ready"),
+            ("pod?max-age=1s", "unknown option \"max-age\"; there are ready, prefer-ready and containers"),
+            ("pod?containers=", "write for example pod?containers=app,worker"),
+            ("pod?containers=app, worker", "\" worker\", which cannot be"),
         ] {
             assert!(is_pod(text) && parse_pod(text).is_err_and(|why| why.contains(fault)), "{text}");
         }

@@ -158,6 +158,10 @@ impl Process {
                 AppHealthReport::Health(health) => Input::Event(Event::AppHealth(health)),
                 AppHealthReport::PodCondition(it) => Input::Event(Event::PodCondition(it)),
                 AppHealthReport::PodDeleted(deadline) => Input::Event(Event::PodDeleted { deadline }),
+                AppHealthReport::Warning(note) => {
+                    self.pod_label.warn(note);
+                    Input::Tick
+                }
                 AppHealthReport::Gone => Input::Event(Event::AppExit),
                 AppHealthReport::NobodyAsks => Input::Event(Event::ClientsGone),
                 AppHealthReport::ApiServer(report) => Input::ApiServer(report),

@@ -5,8 +5,11 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use support::amount::time;
+use support::check::Checked;
+use support::kubernetes::{Content, PodOptions};
 use support::{Moment, PATIENCE, figure, wait_for, wait_until};
 
+use crate::events::wait_for_warning;
 use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, pod_options};
 use crate::rights::rule_in;
 
@@ -133,4 +136,29 @@ async fn a_missing_right_is_reported_with_the_rule_that_grants_it() -> Result<()
     fixture.grant(&format!("[{rule}]"))?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
     Ok(())
+}
+
+#[tokio::test]
+async fn only_the_named_containers_count_and_a_wrong_name_is_reported() -> Result<()> {
+    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
+    let status = |name, state| json!({"name": name, "image": "app:1", "imageID": "", "state": state, "started": true});
+    let statuses = [status("app", running()), status("logs", json!({"waiting": {"reason": "CrashLoopBackOff"}}))];
+    for (pod, target) in [("all", "pod"), ("typo", "pod?containers=app,wroker"), ("named", "pod?containers=app")] {
+        fixture.create(&PodOptions { containers: vec!["app", "logs"], ..pod_options(pod) })?;
+        let path = format!("/api/v1/namespaces/{}/pods/{pod}/status", fixture.namespace);
+        fixture.admin().patch(&path, Content::MergePatch, &json!({"status": {"containerStatuses": statuses}}))?.ok()?;
+        fixture.start(pod, |options| options.with(&["--app-health", target]))?;
+    }
+    fixture.wait_for("named", |status, _| status == 200)?;
+    for words in ["container logs: CrashLoopBackOff", "pod?containers="] {
+        wait_for_reason(&mut fixture, "all", "app_unhealthy", words)?;
+    }
+    wait_for_reason(&mut fixture, "typo", "app_unhealthy", "container logs")?;
+    wait_for_warning(&fixture, "typo", &["wroker", "app, logs"])?;
+    let pod = ["--kubeconfig", &fixture.kubeconfig("typo")?, "--namespace", &fixture.namespace, "--identity=typo"];
+    let rest = ["--election=test", "--etcd-endpoints", &fixture.etcd.endpoint(), "--app-health=pod?containers=wroker"];
+    Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&pod, &rest], 1)?.has("failed", "health", "app, logs")?;
+
+    fixture.admin().write_container_state(&fixture.namespace, "named", &cannot_be_created(), 0)?;
+    wait_for_reason(&mut fixture, "named", "app_unhealthy", "container app: CreateContainerConfigError")
 }

@@ -259,6 +259,9 @@ several values, or a value with the cluster.
 {{- if and $pod (ne $health.target "pod") (not $settings.hasToken) -}}
   {{- $faults = append $faults (printf "appHealth.target is %s, which needs an API token, and there is none because label.enabled is false: set label.enabled to true, or use a probe, as in http://localhost:8080/healthz" $health.target) -}}
 {{- end -}}
+{{- if and $health.containers (not (hasPrefix "pod?" (include "bellwether.appHealthTarget" (first .)))) -}}
+  {{- $faults = append $faults "appHealth.containers has no effect, because the sidecar does not check its pod. That needs appHealth.target: pod, an API token (label.enabled), no election.neverLead, and no health check in sidecar.extraArgs or extraEnv: correct those, or remove appHealth.containers" -}}
+{{- end -}}
 {{- if and $pod (or $health.interval $health.timeout $health.startGrace) -}}
   {{- $faults = append $faults "appHealth.interval, timeout and startGrace are for probes, but appHealth.target is pod, which has none: use a probe, as in http://localhost:8080/healthz, or remove them" -}}
 {{- end -}}

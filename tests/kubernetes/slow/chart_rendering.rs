@@ -40,6 +40,15 @@ fn on_kubernetes_1_28_a_native_sidecar_has_no_quick_release() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn the_containers_that_count_become_an_option_of_the_health_check() -> Result<()> {
+    for (target, expected) in [("pod", "pod?containers=a,b"), ("pod?ready=true", "pod?ready=true&containers=a,b")] {
+        let values = format!("lock.kind=lease,appHealth.target={target},appHealth.containers={{a,b}}");
+        ensure!(variable(&native_sidecar(&["--set", &values])?, "BELLWETHER_APP_HEALTH") == Some(expected));
+    }
+    Ok(())
+}
+
 /// The rules of docs/kubernetes-rights.md. The tests of the label and of the Lease show that each of them is needed.
 #[test]
 fn the_sidecar_gets_the_documented_rights_and_no_others() -> Result<()> {

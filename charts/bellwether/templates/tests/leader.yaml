@@ -18,7 +18,7 @@ image of a release whose `status` reads only etcd.
     {{- $_ := set $config.timings "leaseTtl" . -}}
   {{- end -}}
   {{- $_ := set $config.label "enabled" false -}}
-  {{- range $own := list "target" "interval" "timeout" "startGrace" -}}
+  {{- range $own := list "target" "containers" "interval" "timeout" "startGrace" -}}
     {{- $_ := set $config.appHealth $own "" -}}
   {{- end -}}
   {{- $_ := set $config.stateDir "enabled" false -}}

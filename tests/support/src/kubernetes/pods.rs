@@ -20,6 +20,7 @@ pub struct PodOptions {
     pub annotations: BTreeMap<String, String>,
     /// Its init containers that continue to run next to the other containers.
     pub native_sidecars: Vec<String>,
+    pub containers: Vec<&'static str>,
 }
 
 impl PodOptions {
@@ -32,6 +33,7 @@ impl PodOptions {
             labels: BTreeMap::new(),
             annotations: BTreeMap::new(),
             native_sidecars: Vec::new(),
+            containers: vec!["app"],
         }
     }
 
@@ -78,7 +80,7 @@ impl PodOptions {
                 "automountServiceAccountToken": false,
                 "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
                 "initContainers": native_sidecars,
-                "containers": [container("app")],
+                "containers": self.containers.iter().copied().map(container).collect::<Vec<_>>(),
             },
         })
     }
