@@ -28,10 +28,10 @@ fn after_a_reinstall_with_a_long_lease_the_command_of_an_event_ends_the_wait() -
     // Helm removes the permissions at about the time at which the leader releases. This fixes the order.
     scenario.shell("kubectl delete rolebinding demo-bellwether-sidecar")?;
     scenario.helm(&["uninstall", "demo"])?;
-    scenario.wait_for("the end of the pods", || Ok(scenario.pods()?.is_empty().then_some(())))?;
+    let is_of_test = |pod: &serde_json::Value| pod["status"]["phase"] == "Succeeded";
+    scenario.wait_for("the end of the pods", || Ok(scenario.pods()?.iter().all(is_of_test).then_some(())))?;
     scenario.install(&values)?;
     let note = scenario.wait_for_event("no such pod")?;
-    println!("{note}");
     let (_, command) = note.split_once("end the wait with: ").context("the event has no command")?;
     scenario.shell(&format!("{command} --yes"))?;
     scenario.wait_for_leader(|_| true).map(drop)

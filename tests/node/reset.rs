@@ -11,7 +11,6 @@ fn after_the_trial_etcd_has_lost_its_data_the_commands_of_an_event_bring_a_leade
     scenario.wait_for_leader(|_| true)?;
     scenario.kubectl(&["delete", "pod", "demo-bellwether-etcd-trial-0"])?;
     let note = scenario.wait_for_event("has lost its data")?;
-    println!("{note}");
     scenario.shell(&note[note.find("kubectl ").context("the event has no commands")?..])?;
     let has_new_epoch = |term: &str| term.starts_with("1/");
     scenario
