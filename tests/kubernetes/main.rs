@@ -27,8 +27,10 @@ mod watches;
 mod slow {
     mod api_server_faults;
     mod chart_deputy;
+    mod chart_monitoring;
     mod chart_rendering;
     mod chart_versions;
+    mod library_workload;
     mod manifests;
     mod policy;
     mod warnings;

@@ -180,6 +180,12 @@ fn the_component_refuses_workloads_that_it_cannot_handle() -> Result<()> {
         ("a kind that has no replicas", SETTINGS, workload("DaemonSet", ACCOUNT), "unable to find field"),
         ("no service account", SETTINGS, workload("Deployment", ""), "serviceAccountName"),
         (
+            "fast failover before the sidecar",
+            &SETTINGS.replace("[sidecar]", "[fast-failover, sidecar]"),
+            one.clone(),
+            "initContainers",
+        ),
+        (
             "the component twice",
             &SETTINGS.replace("[sidecar]", "[sidecar, sidecar]"),
             one.clone(),
@@ -322,6 +328,25 @@ fn all_objects_are_in_the_namespace_that_the_workload_names() -> Result<()> {
             let defaults = &sidecar["envFrom"][0]["configMapRef"]["name"];
             ensure!(*defaults == objects.only("ConfigMap")?["metadata"]["name"], "{defaults}");
         }
+    }
+    Ok(())
+}
+
+#[test]
+fn fast_failover_extends_each_component_and_keeps_the_pod_s_own_constraints() -> Result<()> {
+    let constraint = |key: &str| json!({"maxSkew": 2, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule"});
+    let own = ["topology.kubernetes.io/zone", "kubernetes.io/hostname"].map(constraint);
+    let fields = format!("{ACCOUNT}, initContainers: [{{name: one}}], topologySpreadConstraints: {}", json!(own));
+    for (component, kind) in [("sidecar", "Deployment"), ("etcd-mtls", "StatefulSet"), ("lease", "Deployment")] {
+        let settings = SETTINGS.replace("[sidecar]", &format!("[{component}, fast-failover]"));
+        let objects = build_files(&[("kustomization.yaml", &settings), ("workload.yaml", &workload(kind, &fields))])?;
+        let spec = pod_spec(objects.only(kind)?);
+        ensure!(names(&spec["initContainers"]) == ["one", "bellwether"], "{component}: {spec:#}");
+        let sidecar = &spec["initContainers"][1];
+        ensure!(config_maps(&objects, sidecar)?[0]["data"]["BELLWETHER_FAILOVER_TIME"] == "3s", "{component}");
+        ensure!(names(&sidecar["ports"]) == ["heartbeat", "telemetry"], "{component}: {sidecar:#}");
+        let all = spec["topologySpreadConstraints"].as_array().cloned().unwrap_or_default();
+        ensure!(all.len() == 3 && own.iter().all(|it| all.contains(it)), "{component}: {all:#?}");
     }
     Ok(())
 }

@@ -48,8 +48,10 @@ fn the_examples_contain_all_objects_that_they_refer_to() -> Result<()> {
                     let endpoint = settings["data"]["BELLWETHER_ETCD_ENDPOINTS"]
                         .as_str()
                         .context("the ConfigMap has no etcd endpoints")?;
-                    let host = endpoint.trim_start_matches("http://").trim_end_matches(":2379");
-                    objects.get("Service", host).context(example.clone())?;
+                    // An etcd with TLS is the user's own.
+                    if let Some(host) = endpoint.strip_prefix("http://") {
+                        objects.get("Service", host.trim_end_matches(":2379")).context(example.clone())?;
+                    }
                 }
                 let mut volumes: BTreeSet<&str> = names(&spec["volumes"]).into_iter().collect();
                 for claim in workload["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {

@@ -74,10 +74,10 @@ pub fn kustomize(folder: &Path) -> Result<Objects> {
 }
 
 /// Builds a user's kustomization from these files, `kustomization.yaml` among them. The components are next to them, in
-/// the folders `sidecar` and `lease`.
+/// folders with their names.
 pub fn build_files(files: &[(&str, &str)]) -> Result<Objects> {
     let folder = TempDir::with_prefix("bellwether-manifests-")?;
-    for name in ["sidecar", "lease"] {
+    for name in ["sidecar", "lease", "etcd-mtls", "fast-failover"] {
         symlink(manifests().join("components").join(name), folder.path().join(name))?;
     }
     for (path, content) in files {

@@ -11,6 +11,8 @@ mod deputy;
 #[path = "../peers/document.rs"]
 #[expect(dead_code, reason = "the tests of tests/peers use the rest")]
 mod document;
+mod etcd_with_users;
+mod existing_deployment;
 mod grace_period;
 mod hooks;
 mod images;

@@ -51,6 +51,7 @@ fn each_manifest_runs_in_a_restricted_namespace_and_only_the_sidecar_has_the_tok
         ("--filename", "external-etcd.yaml", "", 3),
         ("--filename", "lease.yaml", "=lease-bellwether", 3),
         ("--kustomize", "examples/queue-worker", "=queue", 3),
+        ("--kustomize", "examples/web", "=web", 3),
         ("--kustomize", "examples/cron-worker", "=reports", 4),
         ("--kustomize", "examples/stateful-set", "=store", 4),
     ] {

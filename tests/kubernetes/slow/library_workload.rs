@@ -1,0 +1,121 @@
+//! What the library's template `bellwether.workload` adds to a chart's own workload, and what it refuses.
+
+use std::fs;
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+use support::kubernetes::{ApiServer, manifests};
+use tempfile::TempDir;
+
+use crate::helm::{Helm, chart};
+
+const CHART: &str = "{apiVersion: v2, name: shop, version: 1.0.0, dependencies: [{name: bellwether-lib, version: '*', alias: elector}]}";
+const TEMPLATE: &str =
+    r#"{{- include "bellwether.workload" (dict "root" $ "config" .Values.elector "workload" .Values.workload) }}"#;
+
+/// A user's chart with the packaged library, under an unusual alias.
+pub struct OwnChart {
+    folder: TempDir,
+    helm: Helm,
+}
+
+impl OwnChart {
+    pub fn new(helm_version: u8) -> Result<Self> {
+        let (folder, helm) = (TempDir::new()?, Helm::new(helm_version, ApiServer::shared()?)?);
+        fs::create_dir(folder.path().join("templates"))?;
+        fs::write(folder.path().join("Chart.yaml"), CHART)?;
+        fs::write(folder.path().join("templates/workload.yaml"), TEMPLATE)?;
+        let destination = format!("--destination={}/charts", folder.path().display());
+        helm.run("shop", &["package", &format!("{}-lib", chart().display()), &destination])?;
+        Ok(Self { folder, helm })
+    }
+
+    /// The objects for this manifest and these values of the library.
+    pub fn render(&self, workload: &str, values: &Value) -> Result<Vec<Value>> {
+        fs::write(
+            self.folder.path().join("values.yaml"),
+            json!({"workload": workload, "elector": values}).to_string(),
+        )?;
+        let chart = self.folder.path().to_str().context("the path is text")?;
+        let arguments = ["template", "demo", chart, "--kube-version=1.33.0", "--set=elector.lock.kind=lease"];
+        Ok(manifests(&self.helm.run("shop", &arguments)?.stdout)?.into_iter().map(|it| it.object).collect())
+    }
+}
+
+/// The manifest of a Deployment `web` with these fields in its pod.
+pub fn deployment(mut pod: Value) -> String {
+    pod["containers"] = json!([{"name": "app", "args": ["{{ on }}", "007", "no", "a\n---\nb\n"], "ports": [{"name": "http", "containerPort": 8080}]}]);
+    let template = json!({"metadata": {"labels": {"app": "web"}}, "spec": pod});
+    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {"template": template}})
+        .to_string()
+}
+
+pub fn of_kind<'a>(objects: &'a [Value], kind: &str) -> Result<&'a Value> {
+    objects.iter().find(|it| it["kind"] == kind).with_context(|| format!("there is no {kind}"))
+}
+
+#[test]
+fn the_pod_keeps_everything_of_its_own() -> Result<()> {
+    let before = deployment(json!({
+        "serviceAccountName": "mine", "automountServiceAccountToken": true, "terminationGracePeriodSeconds": 600,
+        "securityContext": {"runAsUser": 1_000_680_000}, "imagePullSecrets": [{"name": "registry"}],
+        "initContainers": [{"name": "migrate"}], "volumes": [{"name": "data", "emptyDir": {}}],
+        "topologySpreadConstraints": [{"topologyKey": "kubernetes.io/hostname"}],
+    }));
+    let values = json!({"timings": {"failoverTime": "3s"}, "image": {"pullSecrets": [{"name": "registry"}]}});
+    for version in [3, 4] {
+        let objects = OwnChart::new(version)?.render(&format!("# A comment.\n---\n{before}"), &values)?;
+        ensure!(of_kind(&objects, "ServiceAccount").is_err());
+        ensure!(of_kind(&objects, "RoleBinding")?["subjects"][0]["name"] == "mine");
+        let mut after = of_kind(&objects, "Deployment")?.clone();
+        let pod = &mut after["spec"]["template"];
+        for list in ["initContainers", "volumes"] {
+            let added = pod["spec"][list].as_array_mut().context(list)?.split_off(1);
+            ensure!(added[0]["name"].as_str().is_some_and(|name| name.starts_with("bellwether")), "{added:?}");
+        }
+        let labels = pod["metadata"]["labels"].as_object_mut().context("the pod has no labels")?;
+        ensure!(labels.remove("bellwether.dev/election") == Some(json!("web")));
+        ensure!(after == serde_json::from_str::<Value>(&before)?, "Helm {version}: {after:#}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_bare_pod_gets_an_account_and_time_to_release_and_no_workload_gets_nothing() -> Result<()> {
+    let chart = OwnChart::new(4)?;
+    let values = json!({"timings": {"failoverTime": "3s"}, "sidecar": {"mode": "classic"}});
+    for pod in
+        [json!({}), json!({"serviceAccountName": "default", "volumes": null, "terminationGracePeriodSeconds": 1})]
+    {
+        let objects = chart.render(&deployment(pod), &values)?;
+        let spec = &of_kind(&objects, "Deployment")?["spec"]["template"]["spec"];
+        ensure!(
+            of_kind(&objects, "ServiceAccount")?["metadata"]["name"] == "web" && spec["serviceAccountName"] == "web"
+        );
+        ensure!(spec["automountServiceAccountToken"] == false && spec["terminationGracePeriodSeconds"] == 35, "{spec}");
+        ensure!(spec["containers"][1]["name"] == "bellwether", "{spec}");
+        ensure!(spec["topologySpreadConstraints"][0]["topologyKey"] == "kubernetes.io/hostname", "{spec}");
+    }
+    ensure!(chart.render("\n", &values)?.is_empty());
+    Ok(())
+}
+
+#[test]
+fn a_workload_that_conflicts_with_the_sidecar_is_refused() -> Result<()> {
+    let (chart, web) = (OwnChart::new(4)?, deployment(json!({})));
+    for (workload, message) in [
+        (format!("{web}\n---\n{web}"), "has 2 objects"),
+        ("kind: Service".to_owned(), "is a Service without"),
+        ("kind: [".to_owned(), "is not valid YAML"),
+        (web.replace("8080", "4040"), "change Bellwether's http.listen"),
+        (web.replace("http", "telemetry"), "rename your port"),
+        (web.replace(r#""name":"web""#, r#""name":"web","namespace":"other""#), "in the namespace \"other\""),
+        (web.replace(r#""app":"web""#, r#""bellwether.dev/election":"old""#), "change Bellwether's election.name"),
+        (deployment(json!({"initContainers": [{"name": "bellwether"}]})), "already has a container"),
+        (deployment(json!({"serviceAccountName": "mine"})), "its own service account \"mine\""),
+    ] {
+        let refusal = chart.render(&workload, &json!({"serviceAccount": {"name": "other"}})).err().context(message)?;
+        ensure!(refusal.to_string().contains(message), "{refusal}");
+    }
+    Ok(())
+}

@@ -1,0 +1,95 @@
+//! An etcd outside the cluster, with client certificates and only the permissions that docs/etcd.md grants.
+
+use std::fs;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use support::Proxy;
+use support::etcd::security::authority;
+use support::etcd::{ClientTls, EtcdCluster, EtcdOptions};
+use tempfile::TempDir;
+use tokio::runtime::Builder;
+
+use crate::document::Document;
+use crate::scenario::Scenario;
+
+pub struct EtcdWithUsers {
+    proxy: Proxy,
+    _etcd: EtcdCluster,
+}
+
+impl EtcdWithUsers {
+    /// Grants the key that the page's table gives for `setup`, and writes the user's certificates and password into `folder`.
+    pub fn start(scenario: &Scenario, setup: &str, folder: &Path) -> Result<Self> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let mut etcd =
+            runtime.block_on(EtcdCluster::start(EtcdOptions { tls: ClientTls::Mutual, ..EtcdOptions::fast() }))?;
+        // Pods reach this machine at the API server's address.
+        let address = [
+            "get",
+            "--namespace=default",
+            "endpointslice/kubernetes",
+            "--output=jsonpath={.endpoints[0].addresses[0]}",
+        ];
+        let host: IpAddr = scenario.kubectl(&address)?.parse()?;
+        let server = authority(&etcd)?.server(&["127.0.0.1", "localhost", "etcd.example.com", &host.to_string()])?;
+        fs::write(etcd.path("server.crt"), server.cert_pem)?;
+        fs::write(etcd.path("server.key"), server.key_pem)?;
+        let client = authority(&etcd)?.client("web")?;
+        fs::write(folder.join("tls.crt"), client.cert_pem)?;
+        fs::write(folder.join("tls.key"), client.key_pem)?;
+        fs::copy(etcd.ca_file(), folder.join("ca.crt"))?;
+
+        scenario.shell(&format!(
+            "cd '{}'\nexport ETCDCTL_ENDPOINTS={} ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=tls.crt ETCDCTL_KEY=tls.key\n{}",
+            folder.display(),
+            etcd.endpoint(0),
+            grants(setup)?.replace("shop", &scenario.namespace)
+        ))?;
+        runtime.block_on(etcd.enable_auth())?;
+        let proxy = Proxy::start_on((host, 0).into(), etcd.client_address(0).parse()?)?;
+        Ok(Self { proxy, _etcd: etcd })
+    }
+
+    pub fn address(&self) -> SocketAddr {
+        self.proxy.address()
+    }
+
+    /// Replaces the list of endpoints in an example with this etcd's.
+    pub fn put_into(&self, example: &str) -> String {
+        match (example.split_once("https://"), example.rsplit_once(":2379")) {
+            (Some((before, _)), Some((_, after))) => format!("{before}https://{}{after}", self.address()),
+            _ => example.to_owned(),
+        }
+    }
+}
+
+fn grants(setup: &str) -> Result<String> {
+    let row = include_str!("../../docs/etcd.md").lines().find(|line| line.starts_with(&format!("| [{setup}]")));
+    let key = row.and_then(|row| row.rsplit('`').nth(1)).with_context(|| format!("the table lacks {setup}"))?;
+    let page = Document::read("etcd.md")?;
+    let (_, commands) = page.example("grants")?.split_once('\n').context("the example is empty")?;
+    Ok(format!("key={key}\n{commands}"))
+}
+
+#[test]
+fn the_manual_s_grants_cover_the_chart_s_election_and_no_other() -> Result<()> {
+    let scenario = Scenario::begin("the chart on an etcd with users")?;
+    let (page, folder) = (Document::read("etcd.md")?, TempDir::new()?);
+    let etcd = EtcdWithUsers::start(&scenario, "The Helm chart", folder.path())?;
+    let secrets = page.example("secrets")?.replace("shop", &scenario.namespace);
+    scenario.shell(&format!("cd '{}'\n{secrets}", folder.path().display()))?;
+    let values = folder.path().join("values.yaml");
+    fs::write(&values, etcd.put_into(page.example("values")?))?;
+    scenario.install(&["--set=replicas=1", "--values", values.to_str().context("the path is text")?])?;
+    scenario.wait_for_leader(|_| true)?;
+
+    let run = |command: &str| {
+        scenario.shell(&format!("kubectl exec deployment/demo-bellwether -c bellwether -- /bellwether {command} >&2"))
+    };
+    run("lock import -- /bellwether --version")?;
+    let refused = run("status --from store --election web").err().context("etcd allows another election")?;
+    ensure!(refused.to_string().contains("permission denied"), "{refused}");
+    Ok(())
+}
