@@ -12,7 +12,7 @@ commonLabels: {}
 
 workload:
   # -- Workload to create: `Deployment`, `StatefulSet`, or `None` if you add the sidecar to an existing workload
-  # With `None`, the release provides the RBAC permissions, the policies and the leader's Service: docs/add-to-a-workload.md. The chart
+  # With `None`, the release provides the RBAC permissions, the policies and the leader's Service: docs/injection.md. The chart
   # then creates no PodDisruptionBudget, and rejects values that configure its own pods.
   kind: Deployment
   # -- Annotations of the Deployment or StatefulSet
