@@ -141,7 +141,6 @@ fn the_library_adds_the_sidecar_to_a_chart_from_helm_create() -> Result<()> {
         "secret/sh.helm.release.v1.web.v2",
         "--template={{base64decode .data.release}}",
     ])?;
-    println!("SIZE {}", release.len());
     ensure!(release.len() < RELEASE_BYTES_MAX, "the release has {} bytes", release.len());
     team.has_fast_failover_and_alerts()?;
     team.a_typo_stops_the_rollout("values.yaml", "helm")
