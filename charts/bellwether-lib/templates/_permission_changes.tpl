@@ -85,7 +85,9 @@ release, to another chart of this release, or to none. Takes a list of the argum
 {{- $annotations := dig "metadata" "annotations" dict $account -}}
 {{- $version := "-v?[0-9]+[.].*" -}}
 {{- $chart := regexReplaceAll $version (get (include "bellwether.labels" (first .) | fromYaml) "helm.sh/chart") "" -}}
-{{- $ofThisChart := eq $chart (regexReplaceAll $version (dig "metadata" "labels" "helm.sh/chart" "" $account) "") -}}
+{{- $owner := regexReplaceAll $version (dig "metadata" "labels" "helm.sh/chart" "" $account) "" -}}
+{{- /* An account from the calling chart's own templates may have no such label. */ -}}
+{{- $ofThisChart := or (eq $owner $chart) (not (or $owner (first .).onlyAccount)) -}}
 {{- if and $ofThisChart (eq (get $annotations "meta.helm.sh/release-name") $root.Release.Name) -}}
   {{- eq (get $annotations "helm.sh/resource-policy") "keep" | ternary "kept" "deleted" -}}
 {{- end -}}
@@ -108,7 +110,7 @@ Either scale to 0 and wait until those pods are gone before you upgrade, or let 
   * Repeat this upgrade.{{ if not .bindsAccounts }} With rbac.create false, first bind the account to a Role of your own.{{ end }}
 {{- end }}
 {{- if and .isDeleted (ne .account .settings.serviceAccount) }}
-  * When no pod uses the account any more, delete it:
+  * When nothing uses the account any more, delete it:
       kubectl -n {{ .settings.namespace }} delete serviceaccount {{ .account }}
 {{- end }}
 {{ end }}

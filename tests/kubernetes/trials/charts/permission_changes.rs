@@ -56,6 +56,11 @@ mod slow {
         let release = Release::of(3, shop, PodSecurity::Restricted)?;
         release.put("install", &["--set", "bellwether.sidecar.extraArgs={--lease-ttl=2m}"])?;
         release.pods("app.kubernetes.io/name=shop", 1)?;
-        try_upgrades(&release, &[("bellwether.serviceAccount.name=web", "for up to 2m"), ("replicas=2", "")])
+        try_upgrades(&release, &[("bellwether.serviceAccount.name=web", "for up to 2m"), ("replicas=2", "")])?;
+        // A chart's own template for the account may lack this label, and Helm deletes the account all the same.
+        release
+            .helm
+            .shell(&format!("kubectl -n {} label serviceaccount demo-shop helm.sh/chart-", release.namespace))?;
+        try_upgrades(&release, &[("bellwether.serviceAccount.name=web", "helm.sh/resource-policy=keep")])
     }
 }
