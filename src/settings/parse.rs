@@ -47,12 +47,8 @@ impl Config {
         let candidate = parse_candidate(&flags.candidate, environment, faults);
         let work = parse_work(&flags.work, command, faults);
         let stop_time = work.as_ref().map_or(StopTime::NoWork, |(_, stop_time)| *stop_time);
-        let timings = parse_timings(
-            &flags.timings,
-            stop_time,
-            Some((&flags.work.stop_timeout, &flags.deputy.failover_time)),
-            faults,
-        );
+        let limiting_flags = Some((&*flags.work.stop_timeout, &flags.deputy.failover_time));
+        let timings = parse_timings(&flags.timings, stop_time, limiting_flags, faults);
         if let (Some(lock), Some(timings)) = (lock, &timings) {
             check_timings(&flags.timings, lock, timings, faults);
         }

@@ -84,8 +84,8 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let first_view = Arc::clone(&election.views().borrow());
     let leader_port =
         bound_port.map(|port| port.serve(me.name(), Arc::clone(&shared), &metrics, first_view, port_files));
-    let suspicion = start_warnings(config, &election, &pod_label, reader, &mut listeners);
     Ok(Process {
+        suspicion: start_warnings(config, &election, &pod_label, reader, &mut listeners),
         election,
         heartbeat: heartbeat.map(|((port, key), refusals)| Heartbeat::start(port, key, refusals)),
         pod_label,
@@ -97,7 +97,6 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         shared,
         metrics,
         reporter: Reporter::to_stdout(me, &config.pod_label, config.runs_a_command()),
-        suspicion,
         unlogged: Vec::new(),
         signals,
         commands,
