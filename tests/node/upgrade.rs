@@ -1,22 +1,31 @@
 //! An upgrade from the latest release to this one, as its users would do it.
 
 use anyhow::{Context as _, Result, ensure};
+use support::kubernetes::helm::HelmOutput;
 use support::{released, skip};
 
 use crate::rollouts::HANDOVERS_MAX;
 use crate::scenario::{POLL_INTERVAL, Scenario};
 
 #[test]
-fn an_upgrade_from_the_latest_release_never_has_two_leaders() -> Result<()> {
+fn an_upgrade_from_the_latest_release_and_its_rollback_never_have_two_leaders() -> Result<()> {
     let Some(released) = released::folder() else { return skip(released::MISSING) };
-    let scenario = Scenario::begin("upgrade from the latest release")?;
+    let mut scenario = Scenario::begin("upgrade from the latest release, with its image pinned")?;
     let chart = released.join("charts/bellwether");
     scenario.install_chart(chart.to_str().context("the path is text")?, &["--set", "image.tag=released"])?;
+    replaces_the_leader(&scenario, |it| it.upgrade(&["--reuse-values", "--set", "podAnnotations.chart=new"]))?;
+    scenario.title = "upgrade from the latest release";
+    replaces_the_leader(&scenario, |it| it.upgrade(&["--reuse-values", "--set", "image.tag="]))?;
+    scenario.title = "rollback to the latest release";
+    replaces_the_leader(&scenario, |it| it.helm(&["rollback", "demo", "1", "--wait"]))
+}
+
+fn replaces_the_leader(scenario: &Scenario, rollout: fn(&Scenario) -> Result<HelmOutput>) -> Result<()> {
     // All pods must be ready before the first is replaced.
     scenario.kubectl(&["rollout", "status", "deployment/demo-bellwether", "--timeout=120s"])?;
     let old = scenario.wait_for_leader(|_| true)?;
     let watching = scenario.watch(POLL_INTERVAL)?;
-    scenario.upgrade(&["--reset-values"])?;
+    rollout(scenario)?;
     let template = |pod: &serde_json::Value| pod["metadata"]["labels"]["pod-template-hash"].clone();
     scenario.wait_for_leader(|pod| template(pod) != template(&old))?;
     let handovers = scenario.judge(watching)?.takeovers.len();
