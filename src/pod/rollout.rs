@@ -48,30 +48,30 @@ impl OtherRevisions {
         Self { access: Access::new(config.pod.clone()), labels: config.labels.clone() }
     }
 
-    /// This pod's revision, if its workload has a ready pod of another revision.
+    /// This pod's revision, if there is a pod to protect: a ready pod of its workload that has another revision.
     pub(crate) async fn find_rollout(&mut self) -> Result<Option<TemplateRevision>, ApiFault> {
         let own = self.list(&ListParams::default().fields(&self.access.own_selector())).await?;
         let own = own.items.first().ok_or_else(|| self.access.no_such_pod(OPERATION))?;
         let Some(revision) = TemplateRevision::of(&own.metadata) else { return Ok(None) };
-        let is_replaced =
-            |pod: &ObjectMeta| TemplateRevision::of(pod).is_some_and(|it| it.workload == revision.workload);
-        Ok(self.any_is_ready(&revision, revision.label, is_replaced).await?.then_some(revision))
+        let TemplateRevision { label, hash, workload } = &revision;
+        let of_workload = |pod: &ObjectMeta| TemplateRevision::of(pod).is_some_and(|it| it.workload == *workload);
+        if !self.any_is_ready(&format!("{label},{label}!={hash}"), of_workload).await? {
+            return Ok(None);
+        }
+        // In an outage of the store, only the first pod of a rollout has to wait for an older leader to return.
+        let is_first = !self.any_is_ready(&format!("{label}={hash}"), of_workload).await?;
+        Ok((is_first || self.have_leader(&revision).await?).then_some(revision))
     }
 
     /// Whether a ready pod of another revision has the leader's label. The pod of a lost node keeps its label.
     pub(crate) async fn have_leader(&mut self, revision: &TemplateRevision) -> Result<bool, ApiFault> {
-        let leads = format!("{}={}", self.labels.role_key, self.labels.leader);
-        self.any_is_ready(revision, &leads, |_| true).await
+        let (TemplateRevision { label, hash, .. }, Labels { role_key, leader, .. }) = (revision, &self.labels);
+        self.any_is_ready(&format!("{label}!={hash},{role_key}={leader}"), |_| true).await
     }
 
-    async fn any_is_ready(
-        &mut self,
-        TemplateRevision { label, hash, .. }: &TemplateRevision,
-        selector: &str,
-        counts: impl Fn(&ObjectMeta) -> bool,
-    ) -> Result<bool, ApiFault> {
+    async fn any_is_ready(&mut self, selector: &str, counts: impl Fn(&ObjectMeta) -> bool) -> Result<bool, ApiFault> {
         let Labels { election_key, election, .. } = &self.labels;
-        let selector = format!("{election_key}={election},{label}!={hash},{selector}");
+        let selector = format!("{election_key}={election},{selector}");
         let mut params = ListParams::default().labels(&selector).limit(PAGE_SIZE);
         loop {
             let page = self.list(&params).await?;

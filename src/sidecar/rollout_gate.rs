@@ -19,7 +19,7 @@ use crate::clock;
 use crate::election::NotLeading;
 use crate::input::HumanDuration;
 use crate::pod::{LabelConfig, OtherRevisions, PodLabelConfig, TemplateRevision};
-use crate::stores::contract::{CheckRequest, Store, Verdict};
+use crate::stores::contract::{CheckRequest, Store};
 use crate::stores::kubernetes::ApiCode;
 use crate::time::Instant;
 
@@ -122,6 +122,8 @@ impl RolloutGate {
         while let Some(cause) = self.store_failure().await {
             if !has_warned && clock::now().boot.since(began) >= WARNING_DELAY {
                 has_warned = true;
+                // This test names the server and the setting, but takes too long to decide with.
+                let cause = self.store.check_servers(&self.request).await.first_failure().unwrap_or(cause);
                 let warning =
                     format!("this pod stays unready, which stops its rollout, until it can use its store: {cause}");
                 warn!("{warning}");
@@ -135,12 +137,11 @@ impl RolloutGate {
     }
 
     async fn store_failure(&self) -> Option<String> {
-        let findings = self.store.check_access(&self.request).await.0;
-        let failure = findings.into_iter().find(|finding| finding.verdict == Verdict::Failed);
+        let failure = self.store.check_access(&self.request).await.first_failure();
         // The test needs only one of etcd's endpoints, but the election compares all of them.
         let of_election =
             || self.shared.views().borrow().second_lock.clone().filter(|why| *why == NotLeading::SeveralClusters);
-        failure.map(|finding| finding.message).or_else(|| of_election().map(|why| why.sentence()))
+        failure.or_else(|| of_election().map(|why| why.sentence()))
     }
 }
 

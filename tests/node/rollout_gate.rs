@@ -65,22 +65,32 @@ impl Release {
     /// Helm must fail, an event must name the cause, and the new pod must run without being ready.
     fn upgrade_fails(&self, (mistake, cause): (&str, &str)) -> Result<()> {
         let (scenario, chart) = (&self.scenario, chart());
-        let known: Vec<Value> = scenario.pods()?.iter().map(|pod| pod["metadata"]["uid"].clone()).collect();
+        let earlier = scenario.client().events(&scenario.namespace)?;
         let upgrade = ["upgrade", "demo", chart.to_str().context("the path is text")?, "--wait", "--timeout=15s"];
         let upgraded = scenario.helm(&[&upgrade[..], &["--set", &self.values, "--set", mistake]].concat());
         ensure!(upgraded.is_err(), "Helm succeeds with {mistake}");
         let event = scenario.wait_for("an event about the stopped rollout", || {
             let mut events = scenario.client().events(&scenario.namespace)?.into_iter();
-            Ok(events.find(|it| !known.contains(&it["regarding"]["uid"]) && it["note"].to_string().contains("rollout")))
+            Ok(events.find(|it| !earlier.contains(it) && it["note"].to_string().contains("stays unready")))
         })?;
         let note = event["note"].to_string();
-        ensure!(event["type"] == "Warning" && note.contains(cause) && !note.contains(PASSWORD), "{event}");
+        ensure!(event["type"] == "Warning" && note.contains(cause) && !note.contains(PASSWORD), "{note}");
         let pod = scenario.wait_for("the application of the new pod", || {
             let pod = scenario.pod(&event["regarding"]["name"])?;
             Ok((pod["status"]["containerStatuses"][0]["ready"] == true).then_some(pod))
         })?;
         ensure!(sidecar_status(&pod)["ready"] == false, "{}", scenario.describe()?);
         Ok(())
+    }
+
+    /// The number of pods that became ready only because they had waited long enough.
+    fn delayed_pods(&self) -> Result<usize> {
+        let pods = self.scenario.pods()?;
+        let staying = pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+        let log = |name| self.scenario.kubectl(&["logs", name, "-c", "bellwether"]);
+        let logs: String =
+            staying.filter_map(|pod| pod["metadata"]["name"].as_str()).map(log).collect::<Result<_>>()?;
+        Ok(logs.matches("no older pod has led").count())
     }
 
     fn wait_for_rollout(&self) -> Result<()> {
@@ -138,13 +148,13 @@ async fn an_outage_of_the_store_delays_a_rollout_but_no_scale_up_and_no_restart(
     scenario.kubectl(&["scale", DEPLOYMENT, "--replicas=2"])?;
     release.wait_for_rollout()?;
     let scaled = Moment::now();
-    let log = scenario.kubectl(&["logs", "-l", "bellwether.dev/election", "-c", "bellwether", "--tail=-1"])?;
-    ensure!(!log.contains("rollout"), "the gate has delayed a pod: {log}");
+    ensure!(release.delayed_pods()? == 0);
 
     scenario.kubectl(&["rollout", "restart", DEPLOYMENT])?;
     release.wait_for_rollout()?;
     let rollout = Moment::now().since(scaled);
     ensure!(rollout >= LEADERLESS_TIMEOUT, "the rollout took {rollout:?}");
+    ensure!(release.delayed_pods()? == 1, "only the first new pod waits");
     release.to_etcd.heal();
     scenario.wait_for_leader(|_| true)?;
     let (restart, scale_up) = (restarted.since(began), scaled.since(restarted));

@@ -117,6 +117,12 @@ impl Findings {
         self.0.iter().any(|finding| finding.verdict == Verdict::Failed)
     }
 
+    /// The message of the first try that has failed.
+    #[must_use]
+    pub fn first_failure(self) -> Option<String> {
+        self.0.into_iter().find(|finding| finding.verdict == Verdict::Failed).map(|finding| finding.message)
+    }
+
     /// Joins the results of several servers, each with its name. A sidecar needs only one server, so the failures of the
     /// others are warnings.
     pub(crate) fn of_servers(servers: Vec<(String, Self)>) -> Self {
