@@ -80,8 +80,8 @@ async fn only_a_pod_that_replaces_a_ready_pod_needs_the_store() -> Result<()> {
     }
     let owner =
         json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "other-3", "uid": "1", "controller": true});
-    let owned = json!({"metadata": {"ownerReferences": [owner]}});
-    fixture.admin().merge_patch_pod(&fixture.namespace, "other-workload", &owned)?;
+    let patch = json!({"metadata": {"ownerReferences": [owner]}});
+    fixture.admin().merge_patch_pod(&fixture.namespace, "other-workload", &patch)?;
     assert_eq!(probe(&mut fixture, "new", GATE)?, 503);
     passes(&mut fixture, "scale-up")?;
     passes(&mut fixture, "other-workload")
