@@ -12,7 +12,6 @@ use crate::driver::ElectionConfig;
 use crate::election::etcd::CallErrorKind;
 use crate::election::{EndpointHealth, NotLeading, StoreContact, View};
 use crate::pod::NOTE_BYTES_MAX;
-use crate::stores::contract::Verdict;
 
 /// A restart or a failover of a store takes less, and so does a new Role until it is in force.
 const STORE_DELAY: Duration = Duration::from_secs(20);
@@ -96,6 +95,9 @@ impl Obstacles {
                 return format!("this sidecar cannot use {}: {cause}", self.me.lock().title);
             }
             sleep(RETEST_DELAY).await;
+            // An election of observers never has a leader, and must not keep its store busy with tests.
+            let has_changed = |view: &View| view.leader.is_some() || !is_connected(view) || is_refused(view);
+            timeout(REPEAT_INTERVAL, self.wait_for(has_changed)).await.ok();
         }
     }
 
@@ -106,8 +108,8 @@ impl Obstacles {
         if !found.has_failed() {
             found = self.me.store.check_access(&request).await;
         }
-        if let Some(failure) = found.0.into_iter().find(|finding| finding.verdict == Verdict::Failed) {
-            return Some(failure.message);
+        if let Some(failure) = found.first_failure() {
+            return Some(failure);
         }
         // Only a read of the election finds a damaged record.
         self.reader.read().await.err().map(|error| error.to_string())
