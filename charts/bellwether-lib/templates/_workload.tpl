@@ -7,6 +7,9 @@ If the chart has turned its workload off, so that the text is empty, the result 
 {{- $arguments := set (include "bellwether.workloadArguments" (list $ $workload) | fromYaml) "root" $.root -}}
 {{- $pod := $workload.spec.template -}}
 {{- include "bellwether.failOn" (include "bellwether.workloadFaults" (list $arguments $workload) | fromYamlArray) -}}
+{{- with and $.root.Release.IsUpgrade (lookup .apiVersion .kind $.root.Release.Namespace (toString .metadata.name)) -}}
+  {{- include "bellwether.checkLockStays" (list $arguments (include "bellwether.installedWorkload" . | fromYaml) $workload.spec.replicas) -}}
+{{- end -}}
 {{- range $field := list "labels" "annotations" -}}
   {{- with include (printf "bellwether.pod%s" (title $field)) $arguments | fromYaml -}}
     {{- $_ := set $pod.metadata $field (merge . (get $pod.metadata $field | default dict)) -}}
@@ -21,7 +24,19 @@ If the chart has turned its workload off, so that the text is empty, the result 
 {{/* For the NOTES.txt of a chart that uses `bellwether.workload`. Takes the same dict. */}}
 {{- define "bellwether.workloadWarnings" -}}
 {{- with include "bellwether.parsedWorkload" . | fromYaml -}}
-  {{- include "bellwether.warnings" (set (include "bellwether.workloadArguments" (list $ .) | fromYaml) "root" $.root) -}}
+  {{- $arguments := set (include "bellwether.workloadArguments" (list $ .) | fromYaml) "root" $.root -}}
+  {{- $settings := include "bellwether.settings" $arguments | fromYaml -}}
+  {{- $pod := .spec.template.spec -}}
+  {{- include "bellwether.warnings" $arguments -}}
+  {{- if ne (coalesce $pod.serviceAccountName $pod.serviceAccount "default" | toString) $settings.serviceAccount }}
+
+NOTE: the pods use the service account {{ $settings.serviceAccount }}, so they lack the pull secrets, permissions and cloud identity of the account default.
+  If your application needs those, give them to an account of its own, and set that as the pod's serviceAccountName.
+  {{- end -}}
+  {{- if and $settings.hasToken (not (hasKey $pod "automountServiceAccountToken")) }}
+
+NOTE: only the sidecar has a token for the Kubernetes API. If your application calls that API, set automountServiceAccountToken: true in the pod.
+  {{- end -}}
 {{- end -}}
 {{- end }}
 
@@ -140,7 +155,8 @@ cloud identity may depend. Takes a list of the caller's arguments and the worklo
 {{- if and $settings.hasToken (not $spec.automountServiceAccountToken) -}}
   {{- $_ := set $spec "automountServiceAccountToken" false -}}
 {{- end -}}
-{{- $_ := set $spec "terminationGracePeriodSeconds" (max $settings.graceSeconds $spec.terminationGracePeriodSeconds) -}}
+{{- /* A pod without the field has 30 s. */ -}}
+{{- $_ := set $spec "terminationGracePeriodSeconds" (max $settings.graceSeconds ($spec.terminationGracePeriodSeconds | default 30)) -}}
 {{- toYaml $spec -}}
 {{- end }}
 

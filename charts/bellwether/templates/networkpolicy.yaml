@@ -62,8 +62,8 @@ spec:
     {{- if eq $lock "postgres" }}
     # PostgreSQL
     - ports:
-        {{- $given := include "bellwether.app.settingsOf" (list . (include "bellwether.sidecar" $bellwether | fromYaml)) | fromYaml }}
-        {{- $named := (include "bellwether.app.postgresOf" $given | fromYaml).ports | default list }}
+        {{- $given := include "bellwether.settingsOf" (list . (include "bellwether.sidecar" $bellwether | fromYaml)) | fromYaml }}
+        {{- $named := (include "bellwether.postgresOf" $given | fromYaml).ports | default list }}
         {{- range concat ($policy.postgresPorts | default (list 5432 6432)) $named | toStrings | uniq }}
         - {protocol: TCP, port: {{ . }}}
         {{- end }}

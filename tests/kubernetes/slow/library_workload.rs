@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use support::kubernetes::{ApiServer, manifests};
+use support::kubernetes::{ApiServer, PodSecurity, manifests};
 use tempfile::TempDir;
 
 use crate::helm::{Helm, chart};
@@ -32,22 +32,25 @@ impl OwnChart {
 
     /// The objects for this manifest and these values of the library.
     pub fn render(&self, workload: &str, values: &Value) -> Result<Vec<Value>> {
-        fs::write(
-            self.folder.path().join("values.yaml"),
-            json!({"workload": workload, "elector": values}).to_string(),
-        )?;
-        let chart = self.folder.path().to_str().context("the path is text")?;
+        let chart = self.with_values(workload, values)?;
         let arguments = ["template", "demo", chart, "--kube-version=1.33.0", "--set=elector.lock.kind=lease"];
         Ok(manifests(&self.helm.run("shop", &arguments)?.stdout)?.into_iter().map(|it| it.object).collect())
+    }
+
+    /// Writes the chart's values, and returns its path.
+    fn with_values(&self, workload: &str, values: &Value) -> Result<&str> {
+        let values = json!({"workload": workload, "elector": values});
+        fs::write(self.folder.path().join("values.yaml"), values.to_string())?;
+        self.folder.path().to_str().context("the path is text")
     }
 }
 
 /// The manifest of a Deployment `web` with these fields in its pod.
 pub fn deployment(mut pod: Value) -> String {
-    pod["containers"] = json!([{"name": "app", "args": ["{{ on }}", "007", "no", "a\n---\nb\n"], "ports": [{"name": "http", "containerPort": 8080}]}]);
+    pod["containers"] = json!([{"name": "app", "image": "app", "args": ["{{ on }}", "007", "no", "a\n---\nb\n"], "ports": [{"name": "http", "containerPort": 8080}]}]);
     let template = json!({"metadata": {"labels": {"app": "web"}}, "spec": pod});
-    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {"template": template}})
-        .to_string()
+    let spec = json!({"selector": {"matchLabels": {"app": "web"}}, "template": template});
+    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}).to_string()
 }
 
 pub fn of_kind<'a>(objects: &'a [Value], kind: &str) -> Result<&'a Value> {
@@ -96,6 +99,8 @@ fn a_bare_pod_gets_an_account_and_time_to_release_and_no_workload_gets_nothing()
         ensure!(spec["containers"][1]["name"] == "bellwether", "{spec}");
         ensure!(spec["topologySpreadConstraints"][0]["topologyKey"] == "kubernetes.io/hostname", "{spec}");
     }
+    let quick = chart.render(&deployment(json!({})), &json!({"timings": {"drainTimeout": "3s"}}))?;
+    assert_eq!(of_kind(&quick, "Deployment")?["spec"]["template"]["spec"]["terminationGracePeriodSeconds"], 30);
     ensure!(chart.render("\n", &values)?.is_empty());
     Ok(())
 }
@@ -118,4 +123,21 @@ fn a_workload_that_conflicts_with_the_sidecar_is_refused() -> Result<()> {
         ensure!(refusal.to_string().contains(message), "{refusal}");
     }
     Ok(())
+}
+
+/// The single templates name an election after the release and the chart, but `bellwether.workload` after the workload.
+#[test]
+fn an_upgrade_to_another_lock_is_refused_until_the_pods_are_stopped() -> Result<()> {
+    let namespace = ApiServer::shared()?.admin().create_namespace("library", PodSecurity::Privileged)?;
+    let (own, web) = (OwnChart::new(3)?, deployment(json!({})));
+    let upgrade = |workload: &str, election: &str| {
+        let values =
+            json!({"election": {"name": election}, "lock": {"kind": "lease"}, "admissionPolicy": {"enabled": false}});
+        own.helm.run(&namespace, &["upgrade", "--install", "demo", own.with_values(workload, &values)?])
+    };
+    upgrade(&web, "demo-shop")?;
+    let refusal = upgrade(&web, "").err().context("the upgrade has changed the lock")?;
+    ensure!(refusal.to_string().contains("to demo-shop"), "{refusal}");
+    upgrade(&web.replace(r#""selector""#, r#""replicas":0,"selector""#), "demo-shop")?;
+    upgrade(&web, "").map(drop)
 }

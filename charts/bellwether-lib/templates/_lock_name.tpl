@@ -3,11 +3,11 @@ The settings of a sidecar's container as the program sees them, by the names of 
 Variables of psql keep their names. A value that is not in the container names its source, as `<secret NAME KEY>`. Takes a list of the
 root and the container.
 */}}
-{{- define "bellwether.app.settingsOf" -}}
+{{- define "bellwether.settingsOf" -}}
 {{- $variables := dict -}}
 {{- $settings := dict -}}
 {{- range (last .).env -}}
-  {{- $value := include "bellwether.app.expanded" (list (.value | default "") $variables) -}}
+  {{- $value := include "bellwether.expanded" (list (.value | default "") $variables) -}}
   {{- range $kind, $source := .valueFrom -}}
     {{- $value = printf "<%s %s>" (trimSuffix "KeyRef" $kind) ($source.fieldPath | default (printf "%v %v" $source.name $source.key)) -}}
     {{- $value = eq $value "<fieldRef metadata.namespace>" | ternary (first $).Release.Namespace $value -}}
@@ -16,13 +16,13 @@ root and the container.
   {{- $_ := set $settings (hasPrefix "BELLWETHER_" .name | ternary (trimPrefix "BELLWETHER_" .name | lower | replace "_" "-") .name) $value -}}
 {{- end -}}
 {{- range $flag, $value := include "bellwether.flags" (last .).args | fromYaml -}}
-  {{- $_ := set $settings $flag (include "bellwether.app.expanded" (list $value $variables)) -}}
+  {{- $_ := set $settings $flag (include "bellwether.expanded" (list $value $variables)) -}}
 {{- end -}}
 {{- toYaml $settings -}}
 {{- end }}
 
 {{/* A text with each `$(NAME)` replaced, as the kubelet does. Takes a list of the text and the variables. */}}
-{{- define "bellwether.app.expanded" -}}
+{{- define "bellwether.expanded" -}}
 {{- $text := toString (first .) -}}
 {{- range $name, $value := last . -}}
   {{- $text = replace (printf "$(%s)" $name) $value $text -}}
@@ -34,7 +34,7 @@ root and the container.
 What a sidecar's settings say about PostgreSQL: `database`, `schema` and `ports`. If the URL is in a Secret, they come only from the
 variables of psql. Takes the result of `settingsOf`.
 */}}
-{{- define "bellwether.app.postgresOf" -}}
+{{- define "bellwether.postgresOf" -}}
 {{- $text := get . "postgres-url" -}}
 {{- $given := dict -}}
 {{- $ports := list -}}
@@ -67,7 +67,7 @@ ports:
 The lock that a sidecar's settings give: its `kind`, its full `name` in words, and the `parts` of that name by their flags. Takes the
 result of `settingsOf`.
 */}}
-{{- define "bellwether.app.lockOf" -}}
+{{- define "bellwether.lockOf" -}}
 {{- $kind := .lock | default "etcd" -}}
 {{- $parts := pick . "namespace" "election" -}}
 {{- $name := "" -}}
@@ -75,7 +75,7 @@ result of `settingsOf`.
   {{- $parts = pick . "namespace" "lease-name" -}}
   {{- $name = printf "the Lease %s/%s" .namespace (get . "lease-name") -}}
 {{- else if eq $kind "postgres" -}}
-  {{- $parts = merge $parts (omit (include "bellwether.app.postgresOf" . | fromYaml) "ports") -}}
+  {{- $parts = merge $parts (omit (include "bellwether.postgresOf" . | fromYaml) "ports") -}}
   {{- $name = printf "the row %s/%s in %s.bellwether%s" .namespace .election $parts.schema (empty $parts.database | ternary "" (printf " of the database %s" $parts.database)) -}}
 {{- else -}}
   {{- $_ := set $parts "lock-key" (get . "lock-key" | default (printf "/bellwether/%s/%s" .namespace .election)) -}}
