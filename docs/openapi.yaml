@@ -1609,7 +1609,7 @@ paths:
           in: query
           description: >-
             With `rollout`, a new pod is not ready while its sidecar cannot use the store and an older pod leads. The request waits up to
-            3 seconds for the decision. Once the probe has passed, it always passes. Sidecars up to 0.4.0 ignore this parameter.
+            3 seconds for the decision. Once the probe has passed, it always passes. Older sidecars ignore this parameter.
           schema:
             type: string
             enum: [rollout]

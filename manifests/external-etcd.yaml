@@ -259,7 +259,8 @@ spec:
             httpGet:
               path: /readyz?gate=rollout
               port: telemetry
-            periodSeconds: 2
+            # A shorter period records more warnings on terminating pods. A longer one can keep a pod unready after a restart.
+            periodSeconds: 5
             timeoutSeconds: 5
             # A sidecar that is slow to respond must not remove a ready application from its Services.
             failureThreshold: 1000

@@ -23,6 +23,7 @@ pub(crate) struct TemplateRevision {
     label: &'static str,
     hash: String,
     workload: Option<String>,
+    pub(crate) is_of_stateful_set: bool,
 }
 
 impl TemplateRevision {
@@ -33,7 +34,8 @@ impl TemplateRevision {
         let owner = pod.owner_references.iter().flatten().find(|owner| owner.controller == Some(true));
         // A ReplicaSet is named after its workload and its revision.
         let workload = owner.map(|owner| owner.name.strip_suffix(hash).unwrap_or(&owner.name).to_owned());
-        Some(Self { label, hash: hash.clone(), workload })
+        let is_of_stateful_set = owner.is_some_and(|owner| owner.kind == "StatefulSet");
+        Some(Self { label, hash: hash.clone(), workload, is_of_stateful_set })
     }
 }
 
@@ -53,7 +55,7 @@ impl OtherRevisions {
         let own = self.list(&ListParams::default().fields(&self.access.own_selector())).await?;
         let own = own.items.first().ok_or_else(|| self.access.no_such_pod(OPERATION))?;
         let Some(revision) = TemplateRevision::of(&own.metadata) else { return Ok(None) };
-        let TemplateRevision { label, hash, workload } = &revision;
+        let TemplateRevision { label, hash, workload, .. } = &revision;
         let of_workload = |pod: &ObjectMeta| TemplateRevision::of(pod).is_some_and(|it| it.workload == *workload);
         if !self.any_is_ready(&format!("{label},{label}!={hash}"), of_workload).await? {
             return Ok(None);

@@ -5,7 +5,7 @@
 //! again, so an outage of the store makes no running pod unready. It has no effect on the election.
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
@@ -38,6 +38,8 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 const TEST_PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(10));
 /// The network of a new pod can take a moment to allow connections, which deserves no warning.
 const WARNING_DELAY: Duration = Duration::from_secs(5);
+const STATEFUL_SET_ADVICE: &str = "after you have corrected the StatefulSet or rolled it back, delete this pod: with the \
+                                   policy OrderedReady, Kubernetes does not replace an unready pod";
 
 pub(super) struct RolloutGate {
     shared: Arc<Shared>,
@@ -60,7 +62,7 @@ impl RolloutGate {
         Some(Self { shared, store: Arc::clone(&me.store), request, label: config.pod_label.clone(), mark })
     }
 
-    /// Never returns. `record_event` gets the warning that the rollout has stopped.
+    /// Never returns. `record_event` gets the warnings.
     pub(super) async fn run<Never>(self, record_event: impl Fn(String)) -> Never {
         self.shared.rollout_probe().requested().await;
         match &self.label {
@@ -76,7 +78,17 @@ impl RolloutGate {
 
     async fn opens(&self, label: &LabelConfig, record_event: impl Fn(String)) {
         let mut pods = OtherRevisions::new(label);
-        let mut store_works = pin!(self.store_works(record_event));
+        let report = |warning: String| {
+            warn!("{warning}");
+            record_event(warning);
+        };
+        let own_revision = OnceLock::<TemplateRevision>::new();
+        let mut store_works = pin!(self.store_works(|cause| {
+            report(format!("this pod stays unready, which stops its rollout, until it can use its store: {cause}"));
+            if own_revision.get().is_some_and(|it| it.is_of_stateful_set) {
+                report(STATEFUL_SET_ADVICE.to_owned());
+            }
+        }));
         let mut first_list = Box::pin(self.find_rollout(&mut pods));
         let rollout = match timeout(LIST_HEAD_START, &mut first_list).await {
             Ok(rollout) => rollout,
@@ -89,10 +101,10 @@ impl RolloutGate {
         let Some(revision) = rollout else { return };
         tokio::select! {
             () = store_works => {}
-            () = stay_without_leader(&mut pods, &revision) => warn!(
+            () = stay_without_leader(&mut pods, own_revision.get_or_init(|| revision)) => report(format!(
                 "the rollout continues although this sidecar cannot use its store, because no older pod has led for {}",
                 HumanDuration(LEADERLESS_TIMEOUT)
-            ),
+            )),
         }
     }
 
@@ -117,17 +129,13 @@ impl RolloutGate {
         }
     }
 
-    async fn store_works(&self, record_event: impl Fn(String)) {
+    async fn store_works(&self, report_cause: impl Fn(String)) {
         let (began, mut pauses, mut has_warned) = (clock::now().boot, TEST_PAUSES, false);
         while let Some(cause) = self.store_failure().await {
             if !has_warned && clock::now().boot.since(began) >= WARNING_DELAY {
                 has_warned = true;
                 // This test names the server and the setting, but takes too long to decide with.
-                let cause = self.store.check_servers(&self.request).await.first_failure().unwrap_or(cause);
-                let warning =
-                    format!("this pod stays unready, which stops its rollout, until it can use its store: {cause}");
-                warn!("{warning}");
-                record_event(warning);
+                report_cause(self.store.check_servers(&self.request).await.first_failure().unwrap_or(cause));
             }
             sleep(pauses.next_wait()).await;
         }

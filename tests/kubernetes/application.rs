@@ -143,7 +143,7 @@ async fn only_the_named_containers_count_and_a_wrong_name_is_reported() -> Resul
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
     let status = |name, state| json!({"name": name, "image": "app:1", "imageID": "", "state": state, "started": true});
     let statuses = [status("app", running()), status("logs", json!({"waiting": {"reason": "CrashLoopBackOff"}}))];
-    for (pod, target) in [("all", "pod"), ("typo", "pod?containers=app,wroker"), ("named", "pod?containers=app")] {
+    for (pod, target) in [("all", "pod"), ("typo", "pod?containers=app,absent"), ("named", "pod?containers=app")] {
         fixture.create(&PodOptions { containers: vec!["app", "logs"], ..pod_options(pod) })?;
         let path = format!("/api/v1/namespaces/{}/pods/{pod}/status", fixture.namespace);
         fixture.admin().patch(&path, Content::MergePatch, &json!({"status": {"containerStatuses": statuses}}))?.ok()?;
@@ -154,9 +154,9 @@ async fn only_the_named_containers_count_and_a_wrong_name_is_reported() -> Resul
         wait_for_reason(&mut fixture, "all", "app_unhealthy", words)?;
     }
     wait_for_reason(&mut fixture, "typo", "app_unhealthy", "container logs")?;
-    wait_for_warning(&fixture, "typo", &["wroker", "app, logs"])?;
+    wait_for_warning(&fixture, "typo", &["absent", "app, logs"])?;
     let pod = ["--kubeconfig", &fixture.kubeconfig("typo")?, "--namespace", &fixture.namespace, "--identity=typo"];
-    let rest = ["--election=test", "--etcd-endpoints", &fixture.etcd.endpoint(), "--app-health=pod?containers=wroker"];
+    let rest = ["--election=test", "--etcd-endpoints", &fixture.etcd.endpoint(), "--app-health=pod?containers=absent"];
     Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&pod, &rest], 1)?.has("failed", "health", "app, logs")?;
 
     fixture.admin().write_container_state(&fixture.namespace, "named", &cannot_be_created(), 0)?;

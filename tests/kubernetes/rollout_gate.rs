@@ -32,6 +32,12 @@ fn start_without_etcd(
     fixture.start(pod, change)
 }
 
+fn set_owner(fixture: &PodFixture, pod: &str, kind: &str, name: &str) -> Result<()> {
+    let owner = json!({"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": "1", "controller": true});
+    let patch = json!({"metadata": {"ownerReferences": [owner]}});
+    fixture.admin().merge_patch_pod(&fixture.namespace, pod, &patch).map(drop)
+}
+
 fn probe(fixture: &mut PodFixture, pod: &str, path: &str) -> Result<u16> {
     Ok(HttpClient::new(fixture.sidecar(pod)?.telemetry(), PATIENCE).get(path)?.status)
 }
@@ -53,7 +59,11 @@ async fn a_new_revision_is_ready_once_it_can_use_the_store_and_then_also_after_a
     // The gate must not wait for the application, whose health can depend on the pod's readiness.
     let flags = ["--state-dir", &state.path().to_string_lossy(), "--app-health", "tcp://127.0.0.1:1"];
     start_without_etcd(&mut fixture, "new", (HASH, "2"), |options| options.with(&flags))?;
+    for pod in ["old", "new"] {
+        set_owner(&fixture, pod, "StatefulSet", "web")?;
+    }
     is_held(&mut fixture, "new")?;
+    fixture.sidecar("new")?.wait_for_log("delete this pod")?;
     assert_eq!(probe(&mut fixture, "new", "/readyz")?, 200);
     assert_eq!(probe(&mut fixture, "new", "/readyz?gate=other")?, 400);
     fixture.proxy_to_etcd("new")?.heal();
@@ -67,6 +77,7 @@ async fn a_new_revision_is_ready_once_it_can_use_the_store_and_then_also_after_a
     // A state folder on a persistent volume outlives its pod.
     fixture.sidecar("new")?.kill9()?;
     start_without_etcd(&mut fixture, "newer", (HASH, "3"), |options| options.with(&flags))?;
+    set_owner(&fixture, "newer", "StatefulSet", "web")?;
     assert_eq!(probe(&mut fixture, "newer", GATE)?, 503);
     Ok(())
 }
@@ -78,10 +89,7 @@ async fn only_a_pod_that_replaces_a_ready_pod_needs_the_store() -> Result<()> {
     for (pod, revision) in [("new", "2"), ("scale-up", "1"), ("other-workload", "3")] {
         start_without_etcd(&mut fixture, pod, (label, revision), |options| options)?;
     }
-    let owner =
-        json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "other-3", "uid": "1", "controller": true});
-    let patch = json!({"metadata": {"ownerReferences": [owner]}});
-    fixture.admin().merge_patch_pod(&fixture.namespace, "other-workload", &patch)?;
+    set_owner(&fixture, "other-workload", "ReplicaSet", "other-3")?;
     assert_eq!(probe(&mut fixture, "new", GATE)?, 503);
     passes(&mut fixture, "scale-up")?;
     passes(&mut fixture, "other-workload")

@@ -155,6 +155,7 @@ async fn an_outage_of_the_store_delays_a_rollout_but_no_scale_up_and_no_restart(
     let rollout = Moment::now().since(scaled);
     ensure!(rollout >= LEADERLESS_TIMEOUT, "the rollout took {rollout:?}");
     ensure!(release.delayed_pods()? == 1, "only the first new pod waits");
+    scenario.wait_for_event("the rollout continues")?;
     release.to_etcd.heal();
     scenario.wait_for_leader(|_| true)?;
     let (restart, scale_up) = (restarted.since(began), scaled.since(restarted));

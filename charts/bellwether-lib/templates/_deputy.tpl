@@ -164,7 +164,7 @@ the timings in milliseconds, the values' `timings`, and the result of `extraSett
 
 NOTE: one standby, the deputy, watches the leader, so a failover takes about {{ include "bellwether.span" .timings.failoverTime }}.
   If the leader fails without a deputy, or both fail together, no replica leads for the whole lease TTL: {{ .deputy.leaseTtl }}.
-  Also spread the replicas over nodes, and let them reach each other on port {{ int .deputy.port }}: see "A deputy" in docs/kubernetes.md.
+  The replicas should run on different nodes, and must reach each other on port {{ int .deputy.port }}: see "A deputy" in docs/kubernetes.md.
   {{- if eq .lock "postgres" }}
   If this upgrade has raised the lease TTL, the old TTL still limits how long a database outage the leader survives. That lasts
   for an hour: see "Raise the lease" in docs/postgres.md.

@@ -31,7 +31,8 @@ unable to connect. Values of an older chart lack `rolloutGate`, and get the prob
 # It stops a rollout whose pods cannot use the store. Standbys pass it, too.
 httpGet:
   {{- merge (dict "path" "/readyz?gate=rollout") $request | toYaml | nindent 2 }}
-periodSeconds: 2
+# A shorter period records more warnings on terminating pods. A longer one can keep a pod unready after a restart.
+periodSeconds: 5
 timeoutSeconds: 5
 # A sidecar that is slow to respond must not remove a ready application from its Services.
 failureThreshold: 1000
