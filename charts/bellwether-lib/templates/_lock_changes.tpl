@@ -10,6 +10,8 @@ missing in the upgrade. Helm can check this only if it talks to the cluster. Tak
 {{- $replicas := index . 2 -}}
 {{- $root := $arguments.root -}}
 {{- if $installed.sidecar -}}
+  {{- /* Another chart has the library's values below a key of its own choice. */ -}}
+  {{- $setEpoch := empty $arguments.workloadName | ternary "--set election.epoch=" "in Bellwether's values, set election.epoch to " -}}
   {{- $before := include "bellwether.settingsOf" (list $root $installed.sidecar) | fromYaml -}}
   {{- $after := include "bellwether.settingsOf" (list $root (include "bellwether.sidecar" $arguments | fromYaml)) | fromYaml -}}
   {{- include "bellwether.readUrls" (list $root $before $after) -}}
@@ -24,15 +26,15 @@ missing in the upgrade. Helm can check this only if it talks to the cluster. Tak
       {{- $stop = printf "scale to 0 (kubectl -n %s scale %s --replicas=0)" $root.Release.Namespace . -}}
       {{- $up = kindIs "invalid" $replicas | ternary ", and scale up again" ", which scales up again" -}}
     {{- end -}}
-    {{- fail (printf "\n\nTwo replicas would lead during this upgrade, because the new pods would use another lock than the running pods.\n  * %s\nTo change the lock, %s, wait until all pods are gone, and upgrade with a higher epoch (--set election.epoch=%d)%s.\n" (join "\n  * " $changes) $stop $nextEpoch $up) -}}
+    {{- fail (printf "\n\nTwo replicas would lead during this upgrade, because the new pods would use another lock than the running pods.\n  * %s\nTo change the lock, %s, wait until all pods are gone, and upgrade with a higher epoch (%s%d)%s.\n" (join "\n  * " $changes) $stop $setEpoch $nextEpoch $up) -}}
   {{- end -}}
   {{- /* An epoch from a ConfigMap or a Secret is not known here. */ -}}
   {{- $knowsEpoch := not (hasPrefix "<" (get $after "epoch")) -}}
   {{- if and $knowsEpoch (ne $kindBefore $kindAfter) (lt (int64 $after.epoch) $nextEpoch) -}}
-    {{- fail (printf "\n\nlock.kind changes from %s to %s, whose terms may be lower. A resource that has seen a higher term would refuse the new leader. Upgrade with a higher epoch: --set election.epoch=%d\n" $kindBefore $kindAfter $nextEpoch) -}}
+    {{- fail (printf "\n\nlock.kind changes from %s to %s, whose terms may be lower. A resource that has seen a higher term would refuse the new leader. Upgrade with a higher epoch: %s%d\n" $kindBefore $kindAfter $setEpoch $nextEpoch) -}}
   {{- end -}}
   {{- if and $knowsEpoch (lt (int64 $after.epoch) (int64 $before.epoch)) -}}
-    {{- fail (printf "\n\nelection.epoch would fall from %d to %d. A resource that has seen the higher epoch would refuse every new leader. Keep it: --set election.epoch=%d%s\n" (int64 $before.epoch) (int64 $after.epoch) (int64 $before.epoch) (include "bellwether.overriddenBy" (list $arguments "epoch"))) -}}
+    {{- fail (printf "\n\nelection.epoch would fall from %d to %d. A resource that has seen the higher epoch would refuse every new leader. Keep it: %s%d%s\n" (int64 $before.epoch) (int64 $after.epoch) $setEpoch (int64 $before.epoch) (include "bellwether.overriddenBy" (list $arguments "epoch"))) -}}
   {{- end -}}
 {{- end -}}
 {{- end }}
@@ -50,6 +52,8 @@ Why two sidecars have different locks, as a list of sentences. Empty if they hav
 {{- $changes := list -}}
 {{- if ne $old.kind $new.kind -}}
   {{- $changes = append $changes (printf "lock.kind is %s, but the running pods use %s. To keep that, set lock.kind to %s." $new.kind $old.kind $old.kind) -}}
+{{- else if and $arguments.workloadName (ne $old.name $new.name) (ne $before.election $after.election) (not $arguments.config.election.name) -}}
+  {{- $changes = append $changes (printf "The lock would be %s, but the running pods use %s. To keep the election and the names of its objects, add \"name\" %q to the dict of bellwether.workload and bellwether.workloadWarnings. If you had set election.name, set it again instead." $new.name $old.name $before.election) -}}
 {{- else -}}
   {{- if ne $old.name $new.name -}}
     {{- $values := dict

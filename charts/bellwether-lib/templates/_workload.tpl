@@ -7,8 +7,15 @@ If the chart has turned its workload off, so that the text is empty, the result 
 {{- $arguments := set (include "bellwether.workloadArguments" (list $ $workload) | fromYaml) "root" $.root -}}
 {{- $pod := $workload.spec.template -}}
 {{- include "bellwether.failOn" (include "bellwether.workloadFaults" (list $arguments $workload) | fromYamlArray) -}}
-{{- with and $.root.Release.IsUpgrade (lookup .apiVersion .kind $.root.Release.Namespace (toString .metadata.name)) -}}
-  {{- include "bellwether.checkLockStays" (list $arguments (include "bellwether.installedWorkload" . | fromYaml) $workload.spec.replicas) -}}
+{{- $live := dict -}}
+{{- /* The upgrade may also change the workload's kind. */ -}}
+{{- range $.root.Release.IsUpgrade | ternary (list (list .apiVersion .kind) (list "apps/v1" "Deployment") (list "apps/v1" "StatefulSet")) list -}}
+  {{- if not ($live.spec).template -}}
+    {{- $live = lookup (first .) (last .) $.root.Release.Namespace (toString $workload.metadata.name) -}}
+  {{- end -}}
+{{- end -}}
+{{- if ($live.spec).template -}}
+  {{- include "bellwether.checkLockStays" (list $arguments (include "bellwether.installedWorkload" $live | fromYaml) $workload.spec.replicas) -}}
 {{- end -}}
 {{- range $field := list "labels" "annotations" -}}
   {{- with include (printf "bellwether.pod%s" (title $field)) $arguments | fromYaml -}}

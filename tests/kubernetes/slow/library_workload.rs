@@ -136,8 +136,10 @@ fn an_upgrade_to_another_lock_is_refused_until_the_pods_are_stopped() -> Result<
         own.helm.run(&namespace, &["upgrade", "--install", "demo", own.with_values(workload, &values)?])
     };
     upgrade(&web, "demo-shop")?;
-    let refusal = upgrade(&web, "").err().context("the upgrade has changed the lock")?;
-    ensure!(refusal.to_string().contains("to demo-shop"), "{refusal}");
+    for kind in ["Deployment", "StatefulSet"] {
+        let refusal = upgrade(&web.replace("Deployment", kind), "").err().context("the lock has changed")?.to_string();
+        ensure!(refusal.contains(r#"add "name" "demo-shop""#) && refusal.contains("election.epoch to 1)"), "{refusal}");
+    }
     upgrade(&web.replace(r#""selector""#, r#""replicas":0,"selector""#), "demo-shop")?;
     upgrade(&web, "").map(drop)
 }
