@@ -20,13 +20,22 @@ and Kubernetes refuses a probe with two.
 {{- if $probe }}{{ toYaml $probe }}{{ else }}null{{ end -}}
 {{- end }}
 
+{{/* Helm merges a user's handler with the default one, and Kubernetes refuses a probe with two. Takes the values under `sidecar`. */}}
+{{- define "bellwether.livenessProbe" -}}
+{{- if pick (.livenessProbe | default dict) "exec" "tcpSocket" "grpc" | values | compact -}}
+  {{- omit .livenessProbe "httpGet" | toYaml -}}
+{{- else -}}
+  {{- toYaml .livenessProbe -}}
+{{- end -}}
+{{- end }}
+
 {{/*
 The readiness probe, or nothing. It reaches the sidecar in the same way as the liveness probe: where that is not HTTP, the kubelet may be
 unable to connect. Values of an older chart lack `rolloutGate`, and get the probe. Takes a list of the values and the settings.
 */}}
 {{- define "bellwether.readinessProbe" -}}
 {{- $sidecar := (first .).sidecar -}}
-{{- $request := ($sidecar.livenessProbe | default dict).httpGet -}}
+{{- $request := (include "bellwether.livenessProbe" $sidecar | fromYaml).httpGet -}}
 {{- if and (ne (toString $sidecar.rolloutGate) "false") (last .).labelled $request -}}
 # It stops a rollout whose pods cannot use the store. Standbys pass it, too.
 httpGet:

@@ -64,14 +64,10 @@ lifecycle:
         - {{ printf "--api=%s%s" (hasPrefix "unix:" . | ternary "" "http://") (splitList "," . | first) | quote }}
         {{- end }}
 {{- end }}
-{{- /* Helm merges a user's handler with the default one, and Kubernetes refuses a probe with two. */}}
-{{- if pick ($sidecar.livenessProbe | default dict) "exec" "tcpSocket" "grpc" | values | compact }}
-  {{- $sidecar = set (deepCopy $sidecar) "livenessProbe" (omit $sidecar.livenessProbe "httpGet") }}
-{{- end }}
 startupProbe:
   {{- include "bellwether.startupProbe" . | nindent 2 }}
 livenessProbe:
-  {{- toYaml $sidecar.livenessProbe | nindent 2 }}
+  {{- include "bellwether.livenessProbe" $sidecar | nindent 2 }}
 {{- with include "bellwether.readinessProbe" (list .config $settings) }}
 readinessProbe:
   {{- . | nindent 2 }}

@@ -66,7 +66,7 @@ fn a_network_policy_has_only_the_directions_that_the_values_name() -> Result<()>
 
 #[test]
 fn the_notes_say_what_a_deputy_needs() -> Result<()> {
-    let all = ["spread the replicas over nodes", "there is no deputy", "bypass the mesh", "for an hour"];
+    let all = ["run on different nodes", "there is no deputy", "bypass the mesh", "for an hour"];
     let [spread, alone, mesh, raised] = all;
     for (values, expected) in [
         ("timings.failoverTime=,replicas=1", &[][..]),

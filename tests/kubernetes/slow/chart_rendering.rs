@@ -305,3 +305,21 @@ mod soak {
         Ok(())
     }
 }
+
+#[test]
+fn the_notes_warn_if_other_values_turn_the_rollout_gate_off() -> Result<()> {
+    for (values, has_gate, warns) in [
+        ("replicas=3", true, false),
+        ("sidecar.livenessProbe.exec.command={/bellwether,probe,livez}", false, true),
+        ("label.enabled=false", false, true),
+        ("label.enabled=false,sidecar.rolloutGate=false", false, false),
+    ] {
+        let said = helm("install", "demo", "default", &["--dry-run=server", "--set", values])?;
+        assert_eq!(
+            (said.contains("gate=rollout"), said.contains("nothing stops a rollout")),
+            (has_gate, warns),
+            "{values}"
+        );
+    }
+    Ok(())
+}
