@@ -32,8 +32,9 @@ fn start_without_etcd(
     fixture.start(pod, change)
 }
 
+/// The owner does not exist, so the garbage collector would delete the pod if it knew the API group.
 fn set_owner(fixture: &PodFixture, pod: &str, kind: &str, name: &str) -> Result<()> {
-    let owner = json!({"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": "1", "controller": true});
+    let owner = json!({"apiVersion": "unknown.example/v1", "kind": kind, "name": name, "uid": "1", "controller": true});
     let patch = json!({"metadata": {"ownerReferences": [owner]}});
     fixture.admin().merge_patch_pod(&fixture.namespace, pod, &patch).map(drop)
 }
