@@ -39,8 +39,12 @@ fn set_owner(fixture: &PodFixture, pod: &str, kind: &str, name: &str) -> Result<
     fixture.admin().merge_patch_pod(&fixture.namespace, pod, &patch).map(drop)
 }
 
+/// Like a kubelet, this waits for the startup probe first. The telemetry port opens after the local API.
 fn probe(fixture: &mut PodFixture, pod: &str, path: &str) -> Result<u16> {
-    Ok(HttpClient::new(fixture.sidecar(pod)?.telemetry(), PATIENCE).get(path)?.status)
+    let telemetry = fixture.sidecar(pod)?.telemetry();
+    let get = |path| HttpClient::new(telemetry, PATIENCE).get(path);
+    wait_for("the sidecar has started", || Ok(get("/readyz").is_ok_and(|response| response.status == 200)))?;
+    Ok(get(path)?.status)
 }
 
 fn passes(fixture: &mut PodFixture, pod: &str) -> Result<()> {
