@@ -74,6 +74,7 @@ pub mod owners;
 pub mod protections;
 pub mod random;
 pub mod records;
+pub mod response_time;
 pub mod table_choice;
 pub mod time;
 pub mod timings;

@@ -31,6 +31,7 @@ pub mod lock_key;
 mod record_lock;
 mod store_settings;
 
+mod patience;
 mod pem;
 mod random;
 mod rotation;

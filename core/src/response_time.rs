@@ -1,0 +1,35 @@
+//! How long a process waits for a store. The rule is the same for all stores and commands.
+//!
+//! A slow store and a dead connection look the same at first. So a request that has had no response within the attempt
+//! timeout is only *overdue*: a second try begins, and the first response still counts. The request is given up when
+//! the second try gets through before it, or at the [`response_limit`].
+
+use std::time::Duration;
+
+/// When a request is given up although nothing has overtaken it. With the default timings this is 10 s, and a renewal
+/// that takes longer than 7 s comes too late anyway.
+pub const fn response_limit(attempt_timeout: Duration) -> Duration {
+    attempt_timeout.saturating_mul(4)
+}
+
+/// How long the last request had to wait. A store that stays slow thus gets no second tries, which would add to its load.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ResponseTime(Duration);
+
+impl ResponseTime {
+    /// One fast response brings the configured timeouts back.
+    pub const fn note(&mut self, waited: Duration) {
+        self.0 = waited;
+    }
+
+    /// How long the next response may take without being unusual.
+    pub fn expected_max(self) -> Duration {
+        self.0.saturating_add(self.0 / 2)
+    }
+
+    /// When the next request is overdue. One attempt timeout always remains for the second try.
+    pub fn overdue_after(self, attempt_timeout: Duration) -> Duration {
+        let latest = response_limit(attempt_timeout).saturating_sub(attempt_timeout);
+        self.expected_max().min(latest).max(attempt_timeout)
+    }
+}
