@@ -34,5 +34,6 @@ mod store_settings;
 mod patience;
 mod pem;
 mod random;
+mod resolver;
 mod rotation;
 mod strangers;

@@ -1,0 +1,282 @@
+//! Resolves names and opens TCP connections, for all stores.
+//!
+//! A look-up takes 5 s if the first name server is silent, so it outlives its caller, and the whole process remembers
+//! the answer. But an old address may be that of a former primary. So each new connection asks again, uses an old
+//! address only while the look-up is slow or fails, and is closed if the answer omits that address.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::io::{self, IoSlice};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::pin::Pin;
+use std::sync::{Mutex, PoisonError};
+use std::task::{Context, Poll};
+use std::thread;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, Fuse, FusedFuture as _};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::clock;
+use crate::time::Instant;
+
+/// How long a look-up may take before old addresses serve. A healthy name server needs milliseconds.
+const OLD_ADDRESSES_DELAY: Duration = Duration::from_millis(250);
+/// How long an address is tried alone. RFC 8305 recommends this value.
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
+/// How long callers join a running look-up, and the pause before a failed one is repeated. The C library repeats a lost
+/// query only after 5 s.
+const LOOK_UP_INTERVAL: Duration = Duration::from_secs(2);
+/// How many look-ups of one name run at a time. With two silent name servers, each takes 20 s.
+const LOOK_UPS_MAX: usize = 10;
+/// How many addresses of one name are tried. An etcd cluster has up to seven members.
+const ADDRESSES_MAX: usize = 8;
+/// How glibc and musl say that a name has no address, which is an answer and no failure. Rust hides the error's code.
+const NO_ADDRESS_TEXTS: [&str; 4] =
+    ["Name or service not known", "No address associated", "Name does not resolve", "Name has no usable address"];
+
+/// All names come from the settings, so there are few.
+static NAMES: Mutex<BTreeMap<String, watch::Sender<Name>>> = Mutex::new(BTreeMap::new());
+
+/// What the process knows about a name. Its look-ups are numbered from 1.
+#[derive(Debug, Default)]
+struct Name {
+    /// The newest answer, without ports.
+    addresses: Vec<SocketAddr>,
+    /// The number of the look-up that gave this answer.
+    answered: u64,
+    /// The number of the newest look-up, and until when callers join it.
+    newest: u64,
+    join_until: Option<Instant>,
+    running: usize,
+    /// Whether a thread waits to repeat a failed look-up.
+    is_retry_due: bool,
+    last_error: String,
+}
+
+impl Name {
+    /// The number of a new look-up, or `None` if the caller must join a running one.
+    fn begin(&mut self, now: Instant) -> Option<u64> {
+        if self.running >= LOOK_UPS_MAX || self.join_until.is_some_and(|until| now < until) {
+            return None;
+        }
+        self.running += 1;
+        self.newest += 1;
+        self.join_until = Some(now.after(LOOK_UP_INTERVAL));
+        Some(self.newest)
+    }
+
+    fn finish(&mut self, number: u64, result: io::Result<Vec<SocketAddr>>) {
+        self.running -= 1;
+        self.join_until.take_if(|_| number == self.newest);
+        let answer = result.map(Some).unwrap_or_else(|error| {
+            self.last_error = error.to_string();
+            NO_ADDRESS_TEXTS.iter().any(|text| self.last_error.contains(text)).then(Vec::new)
+        });
+        if let Some(addresses) = answer.filter(|_| number > self.answered) {
+            (self.addresses, self.answered) = (addresses, number);
+        }
+    }
+}
+
+fn name_of(host: &str) -> watch::Sender<Name> {
+    NAMES.lock().unwrap_or_else(PoisonError::into_inner).entry(host.to_owned()).or_default().clone()
+}
+
+/// Changes a name without waking those who wait for the end of a look-up.
+fn update<T: Default>(name: &watch::Sender<Name>, change: impl FnOnce(&mut Name) -> T) -> T {
+    let mut result = T::default();
+    name.send_if_modified(|name| {
+        result = change(name);
+        false
+    });
+    result
+}
+
+fn begin_look_up(host: &str) {
+    let name = name_of(host);
+    let Some(number) = update(&name, |name| name.begin(clock::now().boot)) else { return };
+    let host = host.to_owned();
+    // Nobody joins the thread, because a look-up cannot be cancelled and must not delay the process's exit.
+    if let Err(error) = thread::Builder::new().name("resolver".to_owned()).spawn(move || look_up(&host, number)) {
+        name.send_modify(|name| name.finish(number, Err(error)));
+    }
+}
+
+/// Blocks. After a failure it asks again, as long as a connection to an old address waits for the answer.
+fn look_up(host: &str, number: u64) {
+    let (name, result) = (name_of(host), (host, 0).to_socket_addrs().map(Iterator::collect));
+    name.send_modify(|name| name.finish(number, result));
+    if update(&name, |name| name.answered < number && !std::mem::replace(&mut name.is_retry_due, true)) {
+        thread::sleep(LOOK_UP_INTERVAL);
+        update(&name, |name| name.is_retry_due = false);
+        if name.receiver_count() > 0 {
+            begin_look_up(host);
+        }
+    }
+}
+
+/// Whether connections to `host` wait for a name server. The message of a timeout should then say so.
+pub(crate) fn is_resolving(host: &str) -> bool {
+    let name = name_of(host);
+    let name = name.borrow();
+    name.running > 0 && name.addresses.is_empty()
+}
+
+/// At least one address of `host`, which is a name or an IP address.
+pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<Address>> {
+    if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
+        return Ok(vec![Address { socket: (ip, port).into(), old: None }]);
+    }
+    let mut changes = name_of(host).subscribe();
+    let (answered, limit) = {
+        let name = changes.borrow_and_update();
+        (name.answered, if name.addresses.is_empty() { Duration::MAX } else { OLD_ADDRESSES_DELAY })
+    };
+    begin_look_up(host);
+    timeout(limit, changes.wait_for(|name| name.answered > answered || name.join_until.is_none())).await.ok();
+    let name = changes.borrow();
+    if name.addresses.is_empty() {
+        return Err(io::Error::other(name.last_error.clone()));
+    }
+    let address = |mut socket: SocketAddr| {
+        socket.set_port(port);
+        Address { socket, old: (name.answered == answered).then(|| (changes.clone(), answered)) }
+    };
+    Ok(name.addresses.iter().copied().take(ADDRESSES_MAX).map(address).collect())
+}
+
+/// Connects to any address of `host`. A caller that passes the peer of its last connection as `after` goes through all
+/// addresses, in whatever order the name server lists them.
+pub(crate) async fn connect(host: &str, port: u16, after: Option<SocketAddr>) -> io::Result<Stream> {
+    let mut addresses = resolve(host, port).await?;
+    if let Some(after) = after {
+        addresses.sort_by_key(|address| (address.socket <= after, address.socket));
+    }
+    let connected = first_success(addresses, |address| async move { address.connect().await }).await;
+    // An address of a family that this machine lacks fails first, and its error says least.
+    connected.map_err(|mut errors| errors.pop().expect("a resolved name has an address"))
+}
+
+/// Begins an attempt for each address in turn, until one succeeds. A silent address does not hold up the next, and a
+/// slow one can still win.
+pub(crate) async fn first_success<T, E, Attempt: Future<Output = Result<T, E>>>(
+    addresses: Vec<Address>,
+    mut attempt: impl FnMut(Address) -> Attempt,
+) -> Result<T, Vec<E>> {
+    let (mut untried, mut attempts, mut errors) = (addresses.into_iter(), FuturesUnordered::new(), Vec::new());
+    loop {
+        attempts.extend(untried.next().map(&mut attempt));
+        tokio::select! {
+            biased;
+            result = attempts.next() => match result {
+                Some(Ok(success)) => return Ok(success),
+                Some(Err(error)) => errors.push(error),
+                None => return Err(errors),
+            },
+            () = sleep(NEXT_ADDRESS_DELAY), if untried.len() > 0 => {}
+        }
+    }
+}
+
+/// One address of a host.
+#[derive(Clone, Debug)]
+pub(crate) struct Address {
+    socket: SocketAddr,
+    /// If the address is from an old answer: its name, and the number of that answer.
+    old: Option<(watch::Receiver<Name>, u64)>,
+}
+
+impl Address {
+    pub(crate) const fn socket(&self) -> SocketAddr {
+        self.socket
+    }
+
+    pub(crate) async fn connect(&self) -> io::Result<Stream> {
+        let mut omitted = self.clone().omitted().boxed().fuse();
+        let tcp = tokio::select! {
+            biased;
+            () = &mut omitted => return Err(moved_from(self.socket)),
+            tcp = TcpStream::connect(self.socket) => tcp?,
+        };
+        // Otherwise a request in two writes would wait 40 ms for an acknowledgement.
+        tcp.set_nodelay(true)?;
+        Ok(Stream { tcp, peer: self.socket, omitted })
+    }
+
+    /// Ends only if this is an old address, and the next answer omits it.
+    async fn omitted(self) {
+        if let Some((mut changes, answered)) = self.old {
+            let next = changes.wait_for(|name| name.answered > answered).await;
+            if next.is_ok_and(|name| name.addresses.iter().all(|address| address.ip() != self.socket.ip())) {
+                return;
+            }
+        }
+        pending().await
+    }
+}
+
+fn moved_from(address: SocketAddr) -> io::Error {
+    io::Error::new(io::ErrorKind::ConnectionAborted, format!("the host name no longer resolves to {}", address.ip()))
+}
+
+/// A TCP connection. If it was made to an old address that the next answer omits, all reads and writes fail.
+pub(crate) struct Stream {
+    tcp: TcpStream,
+    peer: SocketAddr,
+    omitted: Fuse<BoxFuture<'static, ()>>,
+}
+
+impl Stream {
+    pub(crate) const fn peer(&self) -> SocketAddr {
+        self.peer
+    }
+
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.tcp.local_addr()
+    }
+
+    fn usable(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut TcpStream>> {
+        if self.omitted.is_terminated() || self.omitted.poll_unpin(context).is_ready() {
+            return Err(moved_from(self.peer));
+        }
+        Ok(Pin::new(&mut self.tcp))
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.usable(context)?.poll_read(context, into)
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.usable(context)?.poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.usable(context)?.poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.tcp.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.tcp).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.tcp).poll_shutdown(context)
+    }
+}
