@@ -1,7 +1,7 @@
 //! Access to this sidecar's pod.
 
 use super::OwnPod;
-use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, ClientCache, Clients};
+use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, ClientCache, Clients, OwnObject};
 
 pub(super) struct Access {
     pod: OwnPod,
@@ -11,7 +11,8 @@ pub(super) struct Access {
 
 impl Access {
     pub(super) fn new(pod: OwnPod) -> Self {
-        let client_cache = ClientCache::new(pod.api_server.clone());
+        let own = OwnObject::Pod { namespace: pod.namespace.clone(), name: pod.name.clone() };
+        let client_cache = ClientCache::new(pod.api_server.clone(), own);
         Self { pod, client_cache, namespace: String::new() }
     }
 

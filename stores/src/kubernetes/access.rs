@@ -3,18 +3,19 @@
 
 use std::time::Duration;
 
+use bellwether_core::response_time::response_limit;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
-use super::client::{ApiServerAccess, Clients, make_clients};
+use super::client::{ApiServerAccess, Clients, OwnObject, make_clients};
 use super::fault::{ApiCode, ApiFault, ApiOperation};
 use super::token::Token;
-use crate::clock;
+use super::transport::{ATTEMPT_TIMEOUT, AttemptTimeout};
 use crate::rotation::Rotation;
+use crate::{clock, resolver};
 
-/// The time limit for a call, which normally takes milliseconds. A longer one counts as lost, because the connection
-/// may have been dropped silently. The label must be right within 5 s after the API server is back.
-const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a call waits for the files of the clients. The next call waits for the same read.
+const FILES_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// New clients with their token, or why there are none.
 type Made = Result<(Clients, Token), String>;
@@ -22,6 +23,8 @@ type Made = Result<(Clients, Token), String>;
 /// Creates clients for one API server, and keeps them.
 pub struct ClientCache {
     api_server: ApiServerAccess,
+    own: OwnObject,
+    attempt_timeout: AttemptTimeout,
     clients: Option<(Clients, Token)>,
     /// The task that creates clients. Reading their files may take long, so it runs on another thread than the one that
     /// answers requests. There is only one such task at a time.
@@ -31,15 +34,24 @@ pub struct ClientCache {
 
 impl ClientCache {
     /// Creates no client before the first call.
-    pub const fn new(api_server: ApiServerAccess) -> Self {
-        Self { api_server, clients: None, making: None, rotation: Rotation::new() }
+    pub fn new(api_server: ApiServerAccess, own: OwnObject) -> Self {
+        let attempt_timeout = AttemptTimeout::new();
+        Self { api_server, own, attempt_timeout, clients: None, making: None, rotation: Rotation::new() }
+    }
+
+    /// The attempt timeout of these clients and of all later ones.
+    pub(crate) fn attempt_timeout(&self) -> AttemptTimeout {
+        self.attempt_timeout.clone()
+    }
+
+    /// Whether requests wait for a name server.
+    pub(crate) fn is_resolving(&self) -> bool {
+        self.clients.as_ref().and_then(|(clients, _)| clients.url.host()).is_some_and(resolver::is_resolving)
     }
 
     /// Drops the clients if they may be the cause of the failure. Then the next call creates new ones.
     pub fn drop_failed_clients(&mut self, fault: &ApiFault) {
-        if fault.needs_new_client() {
-            self.clients = None;
-        }
+        self.clients.take_if(|(clients, _)| fault.needs_new_client(clients.transport.is_unreachable()));
     }
 
     /// Returns the existing clients, or creates new ones.
@@ -52,16 +64,17 @@ impl ClientCache {
             return Ok(clients.clone());
         }
         let making = self.making.get_or_insert_with(|| {
-            let api_server = self.api_server.clone();
+            let (api_server, own, attempt_timeout) =
+                (self.api_server.clone(), self.own.clone(), self.attempt_timeout.clone());
             spawn_blocking(move || {
-                make_clients(&api_server).map_err(|fault| match &api_server {
+                make_clients(&api_server, &own, &attempt_timeout).map_err(|fault| match &api_server {
                     ApiServerAccess::Kubeconfig(file) => format!("{} {fault}", file.path().display()),
                     ApiServerAccess::InCluster => format!("the service account {fault}"),
                 })
             })
         });
-        let made = timeout(CALL_TIMEOUT, making).await.map_err(|_elapsed| {
-            ApiFault::unusable(operation, format!("its files were not read within {CALL_TIMEOUT:?}"), true)
+        let made = timeout(FILES_TIMEOUT, making).await.map_err(|_elapsed| {
+            ApiFault::unusable(operation, format!("its files were not read within {FILES_TIMEOUT:?}"), true)
         })?;
         self.making = None;
         let made = made.unwrap_or_else(|error| Err(error.to_string()));
@@ -72,7 +85,7 @@ impl ClientCache {
     }
 }
 
-/// Runs one call, for 3 s at most.
+/// Runs one call, and limits its time. The client itself limits only the wait for the response's head.
 ///
 /// # Errors
 /// When the call fails, or gets no answer.
@@ -80,8 +93,9 @@ pub async fn with_timeout<T>(
     operation: ApiOperation,
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, ApiFault> {
-    match timeout(CALL_TIMEOUT, call).await {
+    let limit = response_limit(ATTEMPT_TIMEOUT);
+    match timeout(limit, call).await {
         Ok(result) => result.map_err(|error| ApiFault::of(operation, &error)),
-        Err(_) => Err(ApiFault::new(operation, ApiCode::Timeout, format!("no answer within {CALL_TIMEOUT:?}"))),
+        Err(_) => Err(ApiFault::new(operation, ApiCode::Timeout, format!("no answer within {limit:?}"))),
     }
 }

@@ -1,14 +1,14 @@
 //! Creates clients for the API server.
 
-use std::time::Duration;
+use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body, Bytes};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER};
 use hyper::{Request, Response, StatusCode, Uri};
-use hyper_timeout::TimeoutConnector;
-use hyper_util::client::legacy::{self, connect::HttpConnector};
+use hyper_util::client::legacy;
 use hyper_util::rt::TokioExecutor;
 use kube::client::ConfigExt as _;
 use kube::client::middleware::AuthLayer;
@@ -16,17 +16,15 @@ use kube::config::InClusterError;
 use kube::{Client, Config};
 use serde_json::json;
 use tokio::sync::watch;
-use tower::{BoxError, ServiceBuilder};
+use tower::{BoxError, ServiceBuilder, service_fn};
 
 use super::kubeconfig::KubeconfigFile;
-use super::plugin;
 use super::server_clock::ServerClock;
 use super::token::Token;
+use super::transport::{AttemptTimeout, Pool, Transport};
+use super::{connector, plugin};
 use crate::files::FileFault;
 
-/// The time limit for a new connection. Within a cluster it takes a millisecond. A lost first packet is sent again
-/// after one second.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The name of this program in the API server's audit log.
 const USER_AGENT: &str = concat!("bellwether/", env!("CARGO_PKG_VERSION"));
 
@@ -37,6 +35,41 @@ pub enum ApiServerAccess {
     InCluster,
     /// `--kubeconfig`
     Kubeconfig(KubeconfigFile),
+}
+
+/// An object that the user of the clients may read, to test a new connection. The read needs the cluster's etcd, so it
+/// does not overtake a request that only waits for a slow etcd.
+#[derive(Clone, Debug)]
+pub enum OwnObject {
+    /// The Lease that is the lock.
+    Lease {
+        /// The namespace of the election.
+        namespace: String,
+        /// The name of the Lease.
+        name: String,
+    },
+    /// This sidecar's pod.
+    Pod {
+        /// `None`: the default namespace.
+        namespace: Option<String>,
+        /// The name of the pod.
+        name: String,
+    },
+}
+
+impl OwnObject {
+    fn url(&self, config: &Config) -> Uri {
+        let (group, namespace, kind, name) = match self {
+            Self::Lease { namespace, name } => ("apis/coordination.k8s.io", namespace, "leases", name),
+            Self::Pod { namespace, name } => {
+                ("api", namespace.as_ref().unwrap_or(&config.default_namespace), "pods", name)
+            }
+        };
+        let server = config.cluster_url.to_string();
+        let url = format!("{}/{group}/v1/namespaces/{namespace}/{kind}/{name}", server.trim_end_matches('/'));
+        // A namespace that fits into no URL fails the first request, which reports it.
+        url.parse().unwrap_or_else(|_why| config.cluster_url.clone())
+    }
 }
 
 /// Clients for the API server.
@@ -54,11 +87,17 @@ pub struct Clients {
     pub namespace: String,
     /// The API server's clock, as the answers to `calls` show it.
     pub clock: ServerClock,
+    /// The connections of `calls`.
+    pub(super) transport: Arc<Transport>,
 }
 
 /// Creates clients from the current files, and the token that they send. Reading files can block: do not call this on
 /// the thread that answers requests.
-pub fn make_clients(api_server: &ApiServerAccess) -> Result<(Clients, Token), FileFault> {
+pub(super) fn make_clients(
+    api_server: &ApiServerAccess,
+    own: &OwnObject,
+    attempt_timeout: &AttemptTimeout,
+) -> Result<(Clients, Token), FileFault> {
     let mut config = match api_server {
         ApiServerAccess::InCluster => Config::incluster().map_err(|error| of_service_account(&error))?,
         ApiServerAccess::Kubeconfig(file) => file.read()?,
@@ -66,28 +105,38 @@ pub fn make_clients(api_server: &ApiServerAccess) -> Result<(Clients, Token), Fi
     let token = Token::take_from(&mut config.auth_info)?;
     let of_plugin = plugin::take_from(&mut config.auth_info);
     config.headers.push((HeaderName::from_static("user-agent"), HeaderValue::from_static(USER_AGENT)));
-    let make = |clock| make_client(&config, token.header(), of_plugin, clock).map_err(|error| of_client(&error));
+    let make = |clock| {
+        let transport = make_transport(&config, own, attempt_timeout)?;
+        Ok((make_client(&config, Arc::clone(&transport), token.header(), of_plugin, clock)?, transport))
+    };
     let clock = ServerClock::default();
-    let (calls, watches) = (make(clock.clone())?, make(ServerClock::default())?);
-    Ok((Clients { calls, watches, url: config.cluster_url, namespace: config.default_namespace, clock }, token))
+    let (calls, transport) = make(clock.clone()).map_err(|error| of_client(&error))?;
+    let (watches, _) = make(ServerClock::default()).map_err(|error| of_client(&error))?;
+    Ok((
+        Clients { calls, watches, url: config.cluster_url, namespace: config.default_namespace, clock, transport },
+        token,
+    ))
 }
 
-/// The library's own client lacks `TCP_NODELAY`, so the first request of each connection would wait 40 ms for an
-/// acknowledgement. This one never tries again: the callers do, because they know what is still needed.
+fn make_transport(config: &Config, own: &OwnObject, attempt_timeout: &AttemptTimeout) -> kube::Result<Arc<Transport>> {
+    let (https, timeout) = (config.rustls_https_connector_with_connector(connector::tcp())?, attempt_timeout.clone());
+    let connector = service_fn(move |uri| connector::connect(https.clone(), uri, timeout.get()).boxed());
+    let new_pool = move || -> Pool {
+        let client = legacy::Client::builder(TokioExecutor::new()).build(connector.clone());
+        Arc::new(move |request| client.request(request))
+    };
+    Ok(Transport::new(new_pool, own.url(config), attempt_timeout.clone()))
+}
+
+/// Unlike the library's own client, this one never repeats a request: the callers do, because they know what is still
+/// needed.
 fn make_client(
     config: &Config,
+    transport: Arc<Transport>,
     token: watch::Receiver<Option<HeaderValue>>,
     of_plugin: Option<&AuthLayer>,
     clock: ServerClock,
 ) -> kube::Result<Client> {
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_nodelay(true);
-    let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(tcp)?);
-    connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    connector.set_read_timeout(config.read_timeout);
-    connector.set_write_timeout(config.write_timeout);
-    connector.set_reset_reader_on_write(config.reset_reader_on_write);
     let authorize = move |mut request: Request<kube::client::Body>| {
         request.headers_mut().extend(token.borrow().clone().map(|value| (AUTHORIZATION, value)));
         request
@@ -100,8 +149,7 @@ fn make_client(
         .layer(config.base_uri_layer())
         .option_layer(of_plugin.or(of_config.as_ref()))
         .layer(config.extra_headers_layer()?)
-        .map_err(BoxError::from)
-        .service(legacy::Client::builder(TokioExecutor::new()).build(connector));
+        .service_fn(move |request| Arc::clone(&transport).send(request).boxed());
     Ok(Client::new(service, config.default_namespace.clone()))
 }
 

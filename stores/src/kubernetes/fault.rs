@@ -7,6 +7,7 @@ use std::time::Duration;
 use strum::{IntoStaticStr, VariantArray};
 
 use super::plugin;
+use super::transport::GivenUp;
 use crate::named::Named as _;
 
 /// The kinds of call to the API server, for logs and metrics.
@@ -169,10 +170,11 @@ impl ApiFault {
 
     /// Whether a new client may solve it, because it has another token, another certificate authority or another
     /// connection. Not when an API server in trouble has answered: a TLS handshake for each try would only add to its
-    /// load.
-    pub const fn needs_new_client(&self) -> bool {
+    /// load. After a timeout, the client has a new connection or is making one, unless the server `is_unreachable`.
+    pub(super) const fn needs_new_client(&self, is_unreachable: bool) -> bool {
         match self.code {
-            ApiCode::Unauthorized | ApiCode::Timeout => true,
+            ApiCode::Unauthorized => true,
+            ApiCode::Timeout => self.answered || is_unreachable,
             ApiCode::Unavailable => !self.answered,
             ApiCode::Forbidden
             | ApiCode::NotFound
@@ -222,7 +224,9 @@ impl ApiFault {
             return Self::unusable(operation, why, true);
         }
         let kube::Error::Api(status) = error else {
-            return Self::new(operation, ApiCode::Unavailable, innermost(error));
+            let cause = innermost(error);
+            let code = if cause.is::<GivenUp>() { ApiCode::Timeout } else { ApiCode::Unavailable };
+            return Self::new(operation, code, cause.to_string());
         };
         let retry_after = status.details.as_ref().map(|details| details.retry_after_seconds).filter(|s| *s > 0);
         Self {
@@ -243,12 +247,12 @@ impl fmt::Display for ApiFault {
 }
 
 /// The innermost cause. It says `Connection refused`, while the outer errors only say that a service failed.
-fn innermost(error: &dyn Error) -> String {
+fn innermost<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let mut cause = error;
     while let Some(source) = cause.source() {
         cause = source;
     }
-    cause.to_string()
+    cause
 }
 
 #[cfg(test)]

@@ -2,15 +2,18 @@
 
 mod access;
 mod client;
+mod connector;
 mod fault;
 mod kubeconfig;
 mod plugin;
 mod proxy;
 mod server_clock;
 mod token;
+mod transport;
 
 pub use self::access::{ClientCache, with_timeout};
-pub use self::client::{ApiServerAccess, Clients};
+pub use self::client::{ApiServerAccess, Clients, OwnObject};
 pub use self::fault::{ApiCode, ApiFault, ApiOperation};
 pub use self::kubeconfig::KubeconfigFile;
+pub(crate) use self::transport::{ATTEMPT_TIMEOUT, AttemptTimeout};
 pub use server_clock::ServerClock;

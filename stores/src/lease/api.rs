@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use bellwether_core::response_time::response_limit;
 use futures_util::stream::BoxStream;
 use futures_util::{AsyncBufReadExt as _, StreamExt as _};
 use kube::api::{
@@ -20,9 +21,8 @@ use super::items::Items;
 use super::{LeaseConfig, OPERATION, lease_resource};
 use crate::clock;
 use crate::input::HumanDuration;
-use crate::kubernetes::{ApiCode, ApiFault, ClientCache, Clients, ServerClock};
+use crate::kubernetes::{ApiCode, ApiFault, AttemptTimeout, ClientCache, Clients, OwnObject, ServerClock};
 use crate::time::Instant;
-use crate::timestamps::millis;
 
 /// After how many seconds the API server ends a watch. The library allows less than five minutes.
 pub(super) const WATCH_SECONDS: u32 = 290;
@@ -34,7 +34,7 @@ const START_MAX: Duration = Duration::from_secs(5);
 const SLOW_START_MAX: Duration = Duration::from_secs(120);
 
 /// One user's access to the Leases of the election's namespace. It has connections of its own, and makes none before the
-/// first request. Only [`within`](Self::within) limits the time of a request.
+/// first request. Requests run inside of [`call`](Self::call) or [`within`](Self::within).
 #[derive(Clone)]
 pub(super) struct Leases {
     pub(super) config: LeaseConfig,
@@ -42,6 +42,7 @@ pub(super) struct Leases {
     spans_namespaces: bool,
     is_dry_run: bool,
     clients: Arc<Mutex<ClientCache>>,
+    attempt_timeout: AttemptTimeout,
     server: Arc<ServerState>,
 }
 
@@ -98,13 +99,15 @@ impl fmt::Debug for Leases {
 
 impl Leases {
     pub(super) fn new(config: &LeaseConfig, user: LeaseUser) -> Self {
-        let clients = Arc::new(Mutex::new(ClientCache::new(config.api_server.clone())));
+        let own = OwnObject::Lease { namespace: config.election.namespace.clone(), name: config.name.clone() };
+        let clients = ClientCache::new(config.api_server.clone(), own);
         Self {
             config: config.clone(),
             user,
             spans_namespaces: false,
             is_dry_run: false,
-            clients,
+            attempt_timeout: clients.attempt_timeout(),
+            clients: Arc::new(Mutex::new(clients)),
             server: Arc::default(),
         }
     }
@@ -129,22 +132,43 @@ impl Leases {
         Self { is_dry_run: true, ..self.clone() }
     }
 
-    /// Limits the time of some requests of this instance.
-    pub(super) async fn within<T, E: From<LeaseError>>(
+    /// Runs requests that the caller repeats after a failure. Each is given up when a second try overtakes it.
+    pub(super) fn call<T, E: From<LeaseError>>(
+        &self,
+        attempt_timeout: Duration,
+        requests: impl Future<Output = Result<T, E>>,
+    ) -> impl Future<Output = Result<T, E>> {
+        self.attempt_timeout.set(attempt_timeout);
+        self.limit(response_limit(attempt_timeout), requests)
+    }
+
+    /// Runs requests that nobody repeats, so only the user's `limit` gives them up.
+    pub(super) fn within<T, E: From<LeaseError>>(
+        &self,
+        limit: Duration,
+        requests: impl Future<Output = Result<T, E>>,
+    ) -> impl Future<Output = Result<T, E>> {
+        self.attempt_timeout.set(limit);
+        self.limit(limit, requests)
+    }
+
+    async fn limit<T, E: From<LeaseError>>(
         &self,
         limit: Duration,
         requests: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         let ended = timeout(limit, requests).await;
         ended.unwrap_or_else(|_elapsed| {
-            let why = format!("no answer within {}", HumanDuration(limit));
+            let is_resolving = self.clients.try_lock().is_ok_and(|clients| clients.is_resolving());
+            let from = if is_resolving { " from the name server" } else { "" };
+            let why = format!("no answer{from} within {}", HumanDuration(limit));
             Err(self.fail(ApiFault::new(OPERATION, ApiCode::Timeout, why)).into())
         })
     }
 
-    /// Waits as long as the API server has asked, and returns what is left of `limit`. A request needs at least half of it.
+    /// Waits as long as the API server has asked, or fails after half of `limit`.
     /// Whatever keeps a right alive does not call this. The election has its own limit in the core.
-    pub(super) async fn obey_retry_after(&self, limit: Duration) -> Result<Duration, LeaseError> {
+    pub(super) async fn obey_retry_after(&self, limit: Duration) -> Result<(), LeaseError> {
         let pause = Instant::from_nanos(self.server.throttled_until.load(Ordering::Relaxed)).since(clock::now().boot);
         if pause > limit / 2 {
             sleep(limit / 2).await;
@@ -153,8 +177,7 @@ impl Leases {
         if !pause.is_zero() {
             sleep(pause).await;
         }
-        // Whole milliseconds, because a message may name the limit.
-        Ok(Duration::from_millis(millis(limit.saturating_sub(pause))))
+        Ok(())
     }
 
     pub(super) async fn get(&self, name: &str) -> Result<Option<DynamicObject>, LeaseError> {

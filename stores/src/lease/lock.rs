@@ -33,11 +33,11 @@ impl RecordAccess for ElectionLease {
     fn call<'a>(
         &'a self,
         call: RecordCall,
-        most: Duration,
+        attempt_timeout: Duration,
         reports: &'a Reports,
     ) -> BoxFuture<'a, Result<RecordAnswer, RecordError>> {
         Box::pin(async move {
-            let Some(result) = self.leases.within(most, self.send(call)).await.transpose() else {
+            let Some(result) = self.leases.call(attempt_timeout, self.send(call)).await.transpose() else {
                 return Err(RecordError::new(RecordErrorKind::Conflict, "the object has changed since it was read"));
             };
             report(OPERATION, reports, result).await

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use kube::ResourceExt as _;
 use kube::api::{DynamicObject, ListParams};
@@ -16,13 +15,12 @@ use super::{LeaseConfig, lease_resource};
 use crate::contract::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError};
 use crate::election::{Holder, RecordSpec};
 use crate::ids::{Revision, Uid};
+use crate::kubernetes::ATTEMPT_TIMEOUT;
 use crate::once::JobName;
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
 use crate::timestamps::timestamp;
 
-/// As long as a request about a job may take.
-const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The label with the record's name.
 const NAME_LABEL: &str = "bellwether.dev/job";
 /// The label with the election's name.
@@ -108,8 +106,13 @@ impl RecordLeases {
     ) -> StoreCall<'a, T> {
         Box::pin(async move {
             let is_renewed = name.is_some_and(|name| self.known().renewed_here.contains(name));
-            let limit = if is_renewed { CALL_TIMEOUT } else { self.leases.obey_retry_after(CALL_TIMEOUT).await? };
-            self.leases.within(limit, requests).await.map_err(StoreError::from)
+            let requests = async {
+                if !is_renewed {
+                    self.leases.obey_retry_after(ATTEMPT_TIMEOUT).await?;
+                }
+                requests.await
+            };
+            self.leases.call(ATTEMPT_TIMEOUT, requests).await.map_err(StoreError::from)
         })
     }
 

@@ -24,12 +24,11 @@ use crate::contract::Releases;
 use crate::formats::claim::name_hash;
 use crate::formats::epoch::changed_meanwhile;
 use crate::ids::Epoch;
+use crate::kubernetes::ATTEMPT_TIMEOUT;
 use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use crate::locks::{Answer, Call, Failure, LISTED_MAX, Limits, LockName, Operation, Slot, Subject, WatchReport};
 use crate::records::Version;
 
-/// For each of the two requests that begin a watch. They normally take milliseconds, and waiters poll meanwhile.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 /// A watch that the API server has not ended by then has lost its connection.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 10);
 
@@ -54,13 +53,17 @@ impl ClaimAccess for ClaimLeases {
         ..Limits::USUAL
     };
 
-    fn call(&self, call: Call<WithPeers>, most: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
+    fn call(&self, call: Call<WithPeers>, attempt_timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         Box::pin(async move {
             self.objects.check_length()?;
             let leases = if call.subject == Subject::Session { &self.for_session } else { &self.for_others };
-            let left =
-                if matches!(call.subject, Subject::Name(_)) { leases.obey_retry_after(most).await? } else { most };
-            leases.within(left, self.send(leases, call.operation)).await
+            let requests = async {
+                if matches!(call.subject, Subject::Name(_)) {
+                    leases.obey_retry_after(attempt_timeout).await?;
+                }
+                self.send(leases, call.operation).await
+            };
+            leases.call(attempt_timeout, requests).await
         })
     }
 
@@ -178,9 +181,9 @@ impl ClaimLeases {
     async fn open_watch(&self) -> Result<Releases<'_>, LeaseError> {
         let leases = &self.for_others;
         // Any list has the store's version, and this one is the cheapest. A watch without one would first send all claims.
-        let now = leases.within(OPEN_TIMEOUT, leases.list_lock()).await?.metadata.resource_version.unwrap_or_default();
+        let now = leases.call(ATTEMPT_TIMEOUT, leases.list_lock()).await?.metadata.resource_version.unwrap_or_default();
         let params = WatchParams::default().labels(&self.objects.all_claims());
-        let changes = leases.within(OPEN_TIMEOUT, leases.watch(params, &now)).await?;
+        let changes = leases.call(ATTEMPT_TIMEOUT, leases.watch(params, &now)).await?;
         let releases = changes
             .take_while(|change| future::ready(change.is_ok()))
             .filter_map(|change| future::ready(change.ok().and_then(|change| self.report(&change))));

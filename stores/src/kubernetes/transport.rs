@@ -1,0 +1,177 @@
+//! Sends each request to the API server once, and waits for its response with [`Patience`].
+//!
+//! The second try is a read on a new connection. If it wins, all old connections are left, because they probably lead
+//! to the same frozen server.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use bellwether_core::response_time::response_limit;
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use hyper::header::{ACCEPT, CONTENT_TYPE};
+use hyper::{HeaderMap, Method, Request, Response, Uri};
+use hyper_util::client::legacy;
+use kube::client::Body;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tower::BoxError;
+
+use crate::clock;
+use crate::patience::{NoResponse, Patience};
+use crate::time::Instant;
+use crate::timestamps::millis;
+
+/// The attempt timeout of callers that have none of their own. A request normally takes milliseconds, and the pod's
+/// label must be right within 5 s after the API server is back.
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Sends a request on one of its idle connections, or on a new one.
+pub(super) type Pool = Arc<dyn Fn(Request<Body>) -> legacy::ResponseFuture + Send + Sync>;
+
+/// The attempt timeout of the next requests. The library has no way to pass it along with a request.
+#[derive(Clone, Debug)]
+pub(crate) struct AttemptTimeout(Arc<AtomicU64>);
+
+impl AttemptTimeout {
+    pub(super) fn new() -> Self {
+        Self(Arc::new(AtomicU64::new(millis(ATTEMPT_TIMEOUT))))
+    }
+
+    pub(crate) fn set(&self, timeout: Duration) {
+        self.0.store(millis(timeout), Ordering::Relaxed);
+    }
+
+    pub(super) fn get(&self) -> Duration {
+        Duration::from_millis(self.0.load(Ordering::Relaxed))
+    }
+}
+
+/// The request was given up.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct GivenUp(NoResponse);
+
+pub(super) struct Transport {
+    new_pool: Box<dyn Fn() -> Pool + Send + Sync>,
+    /// What a second try reads.
+    probe: Uri,
+    attempt_timeout: AttemptTimeout,
+    gets: Patience,
+    /// Only lists wait for the watch cache, and only writes wait for webhooks.
+    lists: Patience,
+    writes: Patience,
+    state: Mutex<State>,
+}
+
+struct State {
+    pool: Pool,
+    /// How many responses have arrived.
+    responses: u64,
+    /// A second try has failed since the last response.
+    is_unreachable: bool,
+    /// At most two begin in each attempt timeout, and each lasts for at most eight.
+    second_tries: JoinSet<()>,
+    /// When the newest of them began, and whether it has had a response, once it has ended.
+    newest: Option<(Instant, watch::Sender<Option<bool>>)>,
+}
+
+impl State {
+    const fn note_response(&mut self) {
+        self.responses += 1;
+        self.is_unreachable = false;
+    }
+}
+
+impl Transport {
+    pub(super) fn new(
+        new_pool: impl Fn() -> Pool + Send + Sync + 'static,
+        probe: Uri,
+        attempt_timeout: AttemptTimeout,
+    ) -> Arc<Self> {
+        let state =
+            State { pool: new_pool(), responses: 0, is_unreachable: false, second_tries: JoinSet::new(), newest: None };
+        let (gets, lists, writes) = Default::default();
+        let (new_pool, state) = (Box::new(new_pool), Mutex::new(state));
+        Arc::new(Self { new_pool, probe, attempt_timeout, gets, lists, writes, state })
+    }
+
+    /// Whether new connections fail too.
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.state().is_unreachable
+    }
+
+    pub(super) async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<Incoming>, BoxError> {
+        let has_selector = request.uri().query().is_some_and(|query| query.contains("Selector="));
+        let of_reads = if has_selector { &self.lists } else { &self.gets };
+        let patience = if request.method() == Method::GET { of_reads } else { &self.writes };
+        let (headers, pool) = (request.headers().clone(), Arc::clone(&self.state().pool));
+        let response = patience.wait(self.attempt_timeout.get(), pool(request), || {
+            let mut result = self.begin_second_try(&headers);
+            async move { result.wait_for(Option::is_some).await.is_ok_and(|result| *result == Some(true)) }
+        });
+        let response = response.await.map_err(GivenUp)??;
+        self.state().note_response();
+        Ok(response)
+    }
+
+    /// Joins a second try that has just begun, if there is one. `headers` has the credentials.
+    fn begin_second_try(self: &Arc<Self>, headers: &HeaderMap) -> watch::Receiver<Option<bool>> {
+        let (mut state, now, attempt_timeout) = (self.state(), clock::now().boot, self.attempt_timeout.get());
+        if let Some((began, result)) = &state.newest
+            && now.since(*began) < attempt_timeout / 2
+            && result.borrow().is_none()
+        {
+            return result.subscribe();
+        }
+        while let Some(ended) = state.second_tries.try_join_next() {
+            ended.expect("a second try neither panics nor is aborted");
+        }
+        let mut request = Request::new(Body::empty());
+        (*request.uri_mut(), *request.headers_mut()) = (self.probe.clone(), headers.clone());
+        request.headers_mut().remove(ACCEPT);
+        request.headers_mut().remove(CONTENT_TYPE);
+        let (result, receiver) = watch::channel(None);
+        state.newest = Some((now, result.clone()));
+        let (transport, responses_before) = (Arc::downgrade(self), state.responses);
+        let second_try = SecondTry { transport, pool: (self.new_pool)(), responses_before, result };
+        state.second_tries.spawn(second_try.run(request, response_limit(attempt_timeout).saturating_mul(2)));
+        receiver
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// It outlives its request. So a later request finds a connection even if connecting takes longer than a request may.
+struct SecondTry {
+    transport: Weak<Transport>,
+    pool: Pool,
+    responses_before: u64,
+    result: watch::Sender<Option<bool>>,
+}
+
+impl SecondTry {
+    async fn run(self, request: Request<Body>, limit: Duration) {
+        // A refusal also shows that the connection works. The pool keeps the connection only if the body is read.
+        let read = async {
+            let mut body = (self.pool)(request).await?.into_body();
+            while body.frame().await.transpose()?.is_some() {}
+            Ok::<(), BoxError>(())
+        };
+        let has_response = matches!(timeout(limit, read).await, Ok(Ok(())));
+        let Some(transport) = self.transport.upgrade() else { return };
+        let mut state = transport.state();
+        let is_first = state.responses == self.responses_before;
+        if !has_response {
+            state.is_unreachable |= is_first;
+        } else if is_first || self.result.receiver_count() > 0 {
+            state.pool = self.pool;
+            state.note_response();
+        }
+        self.result.send_replace(Some(has_response));
+    }
+}
