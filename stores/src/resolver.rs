@@ -130,13 +130,18 @@ pub(crate) fn is_resolving(host: &str) -> bool {
 
 /// At least one address of `host`, which is a name or an IP address.
 pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<Address>> {
+    resolve_with_delay(host, port, OLD_ADDRESSES_DELAY).await
+}
+
+/// Like [`resolve`], but the look-up may take `delay` before old addresses serve.
+pub(crate) async fn resolve_with_delay(host: &str, port: u16, delay: Duration) -> io::Result<Vec<Address>> {
     if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
         return Ok(vec![Address { socket: (ip, port).into(), old: None }]);
     }
     let mut changes = name_of(host).subscribe();
     let (answered, limit) = {
         let name = changes.borrow_and_update();
-        (name.answered, if name.addresses.is_empty() { Duration::MAX } else { OLD_ADDRESSES_DELAY })
+        (name.answered, if name.addresses.is_empty() { Duration::MAX } else { delay })
     };
     begin_look_up(host);
     timeout(limit, changes.wait_for(|name| name.answered > answered || name.join_until.is_none())).await.ok();
@@ -190,6 +195,12 @@ pub(crate) struct Address {
     socket: SocketAddr,
     /// If the address is from an old answer: its name, and the number of that answer.
     old: Option<(watch::Receiver<Name>, u64)>,
+}
+
+impl From<SocketAddr> for Address {
+    fn from(socket: SocketAddr) -> Self {
+        Self { socket, old: None }
+    }
 }
 
 impl Address {

@@ -16,5 +16,7 @@ mod servers;
 mod tables;
 
 mod slow {
+    mod delays;
     mod failovers;
+    mod load;
 }

@@ -7,17 +7,19 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::failure::{NOT_PRIMARY, PostgresError};
+use super::server_settings::{AS_APPLICATION, COMMIT};
 use super::session::Session;
 use crate::ids::Server;
 use crate::time::WallTime;
 use crate::timestamps::wall_time;
 
 /// The timeline is NULL on a server that accepts no writes. The name of the current WAL file shows a new timeline at
-/// once, but `pg_control_checkpoint()` only after the next checkpoint.
+/// once, but `pg_control_checkpoint()` only after the next checkpoint. The last column sets how to [`COMMIT`].
 pub(super) const SERVER: &str = "WITH s AS MATERIALIZED (SELECT
   CASE WHEN NOT pg_is_in_recovery() AND current_setting('default_transaction_read_only') = 'off'
     THEN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint END AS timeline,
-  pg_postmaster_start_time() AS started, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS clock)";
+  pg_postmaster_start_time() AS started, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS clock,
+  CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' THEN set_config('synchronous_commit', {commit}, true) END)";
 pub(super) const ANSWER: &str =
     "SELECT json_build_object('timeline', s.timeline, 'started', s.started, 'row', found.row)::text
   FROM s LEFT JOIN found ON true";
@@ -48,8 +50,9 @@ impl<R: DeserializeOwned> Answer<R> {
 }
 
 /// The primary at the other end of a session.
-pub(super) async fn server_of(session: &mut Session, limit: Duration) -> Result<Server, PostgresError> {
-    let rows = session.run(&format!("{SERVER}, found AS (SELECT NULL::json AS row) {ANSWER}"), &[], limit).await?;
+pub(super) async fn server_of(session: &Session, attempt_timeout: Duration) -> Result<Server, PostgresError> {
+    let sql = format!("{SERVER}, found AS (SELECT NULL::json AS row) {ANSWER}").replace(COMMIT, AS_APPLICATION);
+    let rows = session.run(&sql, &[], attempt_timeout).await?;
     Answer::<IgnoredAny>::parse(&rows.concat())?
         .map(|answer| answer.server)
         .ok_or_else(|| PostgresError::passing(NOT_PRIMARY))

@@ -173,10 +173,10 @@ pub(super) fn marked_count() -> String {
 }
 
 /// Fails unless the server is a primary that Bellwether supports.
-pub(super) async fn inspect(session: &mut Session, database: &Database) -> Result<Catalog, PostgresError> {
-    let version = session.parameter("server_version").unwrap_or_default();
+pub(super) async fn inspect(session: &Session, database: &Database) -> Result<Catalog, PostgresError> {
+    let version = session.pipeline.parameter("server_version").unwrap_or_default();
     // These servers may not understand the first statement.
-    check_product(if session.parameter("crdb_version").is_some() { "CockroachDB" } else { version })?;
+    check_product(if session.pipeline.parameter("crdb_version").is_some() { "CockroachDB" } else { &version })?;
     let major = version.split(|it: char| !it.is_ascii_digit()).next().and_then(|major| major.parse::<u32>().ok());
     if major.is_some_and(|major| major < VERSION_MIN) {
         return Err(PostgresError::refused(format!("it has version {version}; use PostgreSQL {VERSION_MIN} or later")));
@@ -194,7 +194,7 @@ pub(super) async fn inspect(session: &mut Session, database: &Database) -> Resul
         .replace("{is_ours}", IS_OURS)
         .replace("{tables_max}", &TABLES_MAX.to_string());
     let (settings, used) = (&database.settings, database.known().table.clone());
-    let rows = session.run(&sql, &[settings.schema.as_deref(), used.as_deref()], settings.connect_timeout).await?;
+    let rows = session.run(&sql, &[settings.schema.as_deref(), used.as_deref()], settings.set_up_timeout()).await?;
     let catalog: Catalog = serde_json::from_str(&rows.concat())
         .map_err(|error| PostgresError::refused(format!("it does not answer like PostgreSQL: {error}")))?;
     check_product(&catalog.product)?;

@@ -5,28 +5,20 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::database::Database;
 use super::encoding::literal;
-use super::failure::PostgresError;
-use super::search::{COMPARISON_TIMEOUT, Primary, Search, login};
+use super::failure::{PostgresError, within};
+use super::login::login;
+use super::search::{COMPARISON_TIMEOUT, Primary, Search};
 use super::session::Session;
 use super::statement::IS_DROPPED;
 use crate::contract::{CheckRequest, Findings, Topic};
-use crate::input::HumanDuration;
 use crate::random::random;
+use crate::resolver::{Address, first_success};
 
 const URL: &str = "--postgres-url";
-
-async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, PostgresError>>) -> Result<T, PostgresError> {
-    timeout(limit, call).await.unwrap_or_else(|_elapsed| Err(silent(limit)))
-}
-
-fn silent(limit: Duration) -> PostgresError {
-    PostgresError::passing(format!("no answer within {}", HumanDuration(limit)))
-}
 
 pub(super) async fn servers(database: &Arc<Database>, request: &CheckRequest) -> Findings {
     let tries = (0..database.settings.hosts.len()).map(|host| async move {
@@ -45,10 +37,12 @@ async fn try_host(database: &Arc<Database>, host: usize, request: &CheckRequest,
         None => found.pass_connection(session.has_tls),
     }
     found.pass(Topic::Login, format!("logged in to the database {} as {}", settings.database, settings.user));
-    found.pass(Topic::Version, format!("PostgreSQL {}", session.parameter("server_version").unwrap_or_default()));
-    let session = Mutex::new(session);
+    found.pass(
+        Topic::Version,
+        format!("PostgreSQL {}", session.pipeline.parameter("server_version").unwrap_or_default()),
+    );
     let ping = || async {
-        let selected = within(limit, session.lock().await.run("SELECT ''", &[], limit)).await;
+        let selected = within(limit, session.run("SELECT ''", &[], limit)).await;
         selected.map_err(|error| database.with_names(&error.message))
     };
     found.measure(&request.timings, ping).await
@@ -56,25 +50,19 @@ async fn try_host(database: &Arc<Database>, host: usize, request: &CheckRequest,
 
 async fn open(database: &Arc<Database>, host: usize, limit: Duration, found: &mut Findings) -> Option<Session> {
     let login = found.require(Topic::Tls, within(limit, login(database, host)).await.map_err(|error| error.message))?;
-    let addresses = if login.host.socket().is_some() {
-        vec![None]
+    let login = &login;
+    let open = |address: Option<Address>| async move { within(limit, login.open(address.as_ref())).await }.boxed();
+    let opened = if login.host.socket().is_some() {
+        open(None).await
     } else {
-        found
-            .resolve(Topic::Dns, URL, (&login.host.name, login.host.port), limit)
-            .await?
-            .into_iter()
-            .map(Some)
-            .collect()
+        let addresses = found.resolve(Topic::Dns, URL, (&login.host.name, login.host.port), limit).await?;
+        let addresses = addresses.into_iter().map(Address::from).collect();
+        first_success(addresses, |address| open(Some(address))).await.map_err(PostgresError::most_telling)
     };
-    let share = limit / u32::try_from(addresses.len().max(1)).unwrap_or(u32::MAX);
-    let mut worst = silent(limit);
-    for address in addresses {
-        match within(share, login.open(address).boxed()).await {
-            Ok(session) => return Some(session),
-            Err(_) if worst.is_refused() => {}
-            Err(error) => worst = error,
-        }
-    }
+    let worst = match opened {
+        Ok(session) => return Some(session),
+        Err(failure) => failure,
+    };
     let message = database.with_names(&worst.message);
     match (worst.code.is_empty(), worst.is_refused()) {
         (true, false) => found.fail_to_connect(URL, &message),
@@ -87,7 +75,7 @@ async fn open(database: &Arc<Database>, host: usize, limit: Duration, found: &mu
 /// An observer connects as a candidate does, so it needs the same permissions.
 pub(super) async fn access(database: &Database, request: &CheckRequest) -> Findings {
     let (database, mut found) = (Arc::new(database.for_dry_runs()), Findings::default());
-    let Some(mut primary) = found.require(Topic::Write, find_primary(&database, request.timeout).await) else {
+    let Some(primary) = found.require(Topic::Write, find_primary(&database, request.timeout).await) else {
         return found;
     };
     let table = primary.table.name.clone();
@@ -110,17 +98,9 @@ pub(super) async fn access(database: &Database, request: &CheckRequest) -> Findi
 /// The search also checks the server's kind, the table, and the user's privileges.
 async fn find_primary(database: &Arc<Database>, limit: Duration) -> Result<Primary, String> {
     // The search waits once for the other hosts, and as long for the first writes to a table in another schema.
-    let (limit, mut failures) = (limit.saturating_add(COMPARISON_TIMEOUT * 2), Vec::new());
-    let primary = timeout(limit, Search::default().primary(database, None, &mut failures)).await.ok().flatten();
-    primary.ok_or_else(|| {
-        let failure_of =
-            |at| failures.iter().find(|(host, _)| *host == at).map_or_else(|| silent(limit), |(_, it)| it.clone());
-        let mut hosts: Vec<_> = database.settings.hosts.iter().zip((0..).map(failure_of)).collect();
-        // Refusals come last, because they may end with SQL to copy.
-        hosts.sort_by_key(|(_, failure)| failure.is_refused());
-        let named: Vec<_> = hosts.iter().map(|(host, failure)| format!("{host}: {}", failure.message)).collect();
-        database.with_names(&named.join("; "))
-    })
+    let (limit, search) = (limit.saturating_add(COMPARISON_TIMEOUT * 2), Search::new(database, None));
+    let found = timeout(limit, search.run()).await;
+    found.unwrap_or_else(|_elapsed| Err(search.failure_so_far(&PostgresError::silent(limit)))).map_err(|it| it.message)
 }
 
 /// Only a real write meets policies, triggers and constraints. With `~`, the row's name is that of no job.

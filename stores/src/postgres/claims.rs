@@ -1,23 +1,27 @@
 //! Named locks: the connections that carry their calls, and the watch.
 
 use std::fmt;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_core::response_time::response_limit;
 use futures_util::future::{BoxFuture, join_all, select_all};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use serde_json::Value;
-use tokio::sync::Mutex;
-use tokio::time::{sleep, timeout};
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::sleep;
 
 use super::claim_rows::{SERVER_JOB, answer, join_payload, read_payload, release_payload, slot_job};
 use super::claim_statements::LIMITS;
+use super::connector::{IDLE_MAX, LinkUse};
 use super::database::Database;
-use super::link::{IDLE_MAX, Link, LinkUse};
+use super::link::Link;
 use super::listener::{Listener, channel};
 use super::parts::LOCKS;
-use super::session::{NOTIFICATIONS_MAX, Session};
-use super::statement::{Expected, Statement, rest};
+use super::pipeline::NOTIFICATIONS_MAX;
+use super::search::Primary;
+use super::statement::{Expected, Statement};
 use crate::claim_access::{ClaimAccess, WithFailovers};
 use crate::clock;
 use crate::contract::{Answers, ClaimsUser, Releases};
@@ -28,8 +32,6 @@ use crate::locks::PeerOperation::RenewSession;
 use crate::locks::{Answer, Call, Failure, Limits, Operation, Slot, Space, Subject, WatchReport};
 use crate::random::random;
 
-/// How long the notification may delay the answer to a write. Waiters also read without one.
-const NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 /// The connections that only overlapping calls need are closed after so long. The application may need their places.
 const EXTRA_IDLE_MAX: Duration = Duration::from_secs(5);
 /// A call waits this long for a busy connection before it opens another. A new one costs the server about as much time.
@@ -58,29 +60,44 @@ impl PostgresClaims {
         }
     }
 
-    /// Returns one answer for each call. Only writes of shards can be several.
-    async fn call_in_pool(&self, calls: &[Call<WithFailovers>], limit: Duration) -> Result<Vec<Answer>, Failure> {
-        let began = clock::now().boot;
+    /// Waits until a link is free. One without a connection counts only if `may_connect`.
+    async fn free_link(&self, may_connect: bool) -> (MutexGuard<'_, ()>, &Link) {
         let turns = self.pool.iter().enumerate().map(|(at, (turn, link))| async move {
-            if at > 0 && !link.is_connected() {
-                sleep(CONNECT_DELAY).await;
+            if link.connector.current().is_none() {
+                if !may_connect {
+                    pending::<()>().await;
+                } else if at > 0 {
+                    sleep(CONNECT_DELAY).await;
+                }
             }
-            turn.lock().await
+            (turn.lock().await, link)
         });
-        let free = select_all(turns.map(Box::pin)).map(|(turn, at, _)| (turn, at));
-        let (_turn, at) = timeout(limit, free).await.map_err(|_elapsed| {
-            Failure::Unavailable(format!("all connections to PostgreSQL were busy for {}", HumanDuration(limit)).into())
+        select_all(turns.map(Box::pin)).await.0
+    }
+
+    /// Returns one answer for each call. Only writes of shards can be several.
+    async fn call_in_pool(&self, calls: &[Call<WithFailovers>], timeout: Duration) -> Result<Vec<Answer>, Failure> {
+        let wait = response_limit(timeout);
+        let (turn, link) = tokio::time::timeout(wait, self.free_link(true)).await.map_err(|_elapsed| {
+            Failure::Unavailable(format!("all connections to PostgreSQL were busy for {}", HumanDuration(wait)).into())
         })?;
-        // Calls that have hardly waited get equal limits, so the server need not be told a new one each time.
-        let limit = rest(limit, began).min(limit * 19 / 20);
-        let link = &self.pool[at].1;
-        let result = match calls {
-            [call] => self.carry_out(link, call, limit).await.map(|answer| vec![answer]),
-            several => self.write_shards(link, several, limit).await,
+        // Connecting takes several round trips, so a busy connection may be free sooner.
+        let ((_turn, link), failure) = tokio::select! {
+            biased;
+            connected = link.connector.connection(timeout) => ((turn, link), connected.err()),
+            other = self.free_link(false) => {
+                drop(turn);
+                (other, None)
+            }
+        };
+        let result = match (failure.filter(|_| !link.database.known().lacks_table), calls) {
+            (Some(failure), _) => Err(failure.into()),
+            (None, [call]) => self.carry_out(link, call, timeout).await.map(|answer| vec![answer]),
+            (None, several) => self.write_shards(link, several, timeout).await,
         };
         match result {
             // Its address may lead to the session's server by now.
-            Err(Failure::OtherServer) => link.disconnect().await,
+            Err(Failure::OtherServer) => link.connector.disconnect(),
             Err(Failure::Unavailable(_) | Failure::Refused(_)) => link.database.known().session_host = None,
             Ok(_) => {}
         }
@@ -90,14 +107,14 @@ impl PostgresClaims {
     async fn call_together(
         &self,
         calls: Vec<Call<WithFailovers>>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Vec<(Subject, Result<Answer, Failure>)> {
         let began = clock::now().boot;
-        let result = self.call_in_pool(&calls, limit).await;
+        let result = self.call_in_pool(&calls, timeout).await;
         // An application's transaction may have locked one of the rows. That must not keep the others from moving.
-        let is_early = rest(limit, began) > limit / 2;
+        let is_early = clock::now().boot.since(began) < timeout / 2;
         if result.is_err() && is_early && matches!(calls[0].operation, Operation::Release(..)) {
-            return join_all(calls.into_iter().map(|call| self.call_alone(call, limit / 2))).await.concat();
+            return join_all(calls.into_iter().map(|call| self.call_alone(call, timeout))).await.concat();
         }
         let result = |at: usize| result.as_ref().map(|answers| answers[at].clone()).map_err(Failure::clone);
         calls.into_iter().enumerate().map(|(at, call)| (call.subject, result(at))).collect()
@@ -107,10 +124,9 @@ impl PostgresClaims {
         &self,
         link: &Link,
         calls: &[Call<WithFailovers>],
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Vec<Answer>, Failure> {
-        let began = clock::now().boot;
-        let (server, found) = Statement::of_shards(calls).run::<Value>(link, calls[0].server, limit).await?;
+        let (server, found) = Statement::of_shards(calls).run::<Value>(link, calls[0].server, timeout).await?;
         if server != calls[0].server || found.first() == Some(&Value::Bool(false)) {
             return Err(Failure::OtherServer);
         }
@@ -118,7 +134,7 @@ impl PostgresClaims {
             return Ok(vec![Answer::NoSession; calls.len()]);
         }
         if let Some(Value::String(uid)) = found.first() {
-            check_counter(link, server, uid, rest(limit, began)).await?;
+            check_counter(link, server, uid, timeout).await?;
         }
         let (mut answers, mut payloads) = (Vec::new(), Vec::new());
         for Call { operation, .. } in calls {
@@ -132,24 +148,18 @@ impl PostgresClaims {
                 (_claim, Some(row)) => answer(operation, server, std::slice::from_ref(row))?,
             });
         }
-        self.notify(link, &payloads, rest(limit, began)).await;
+        link.announce(&self.channel, &payloads, timeout).await;
         // What drops one delete drops them all, so one read is enough.
         if let (release @ Operation::Release(_, version), true) = (&calls[0].operation, payloads.is_empty()) {
-            Statement::of(release).check_not_dropped(link, server, Expected::of(version), rest(limit, began)).await?;
+            Statement::of(release).check_not_dropped(link, server, Expected::of(version), timeout).await?;
         }
         Ok(answers)
     }
 
-    async fn notify(&self, link: &Link, payloads: &[String], limit: Duration) {
-        if !payloads.is_empty() {
-            link.notify(&self.channel, payloads, limit.min(NOTIFY_TIMEOUT)).await.ok();
-        }
-    }
-
-    async fn carry_out(&self, link: &Link, call: &Call<WithFailovers>, limit: Duration) -> Result<Answer, Failure> {
-        let (began, operation) = (clock::now().boot, &call.operation);
+    async fn carry_out(&self, link: &Link, call: &Call<WithFailovers>, timeout: Duration) -> Result<Answer, Failure> {
+        let operation = &call.operation;
         let statement = Statement::of(operation);
-        let (server, found) = match statement.run::<Value>(link, call.server, limit).await {
+        let (server, found) = match statement.run::<Value>(link, call.server, timeout).await {
             // A reader creates no table, and nobody holds a lock without one.
             Err(_) if link.database.known().lacks_table => (call.server, Vec::new()),
             result => result?,
@@ -164,7 +174,7 @@ impl PostgresClaims {
                 payload = by.purpose.of().and(slot.name.group()).as_ref().map(join_payload);
             }
             (Operation::Claim(..), Some(Value::String(uid))) => {
-                return check_counter(link, server, uid, rest(limit, began)).await.map(|()| Answer::Conflict);
+                return check_counter(link, server, uid, timeout).await.map(|()| Answer::Conflict);
             }
             // Claims often conflict, so only the other writes look for the cause of each conflict.
             (Operation::OpenSession(..) | Operation::Failover(WriteServer(..)), None) => {
@@ -173,7 +183,7 @@ impl PostgresClaims {
                 } else {
                     Expected::Missing
                 };
-                statement.check_not_dropped(link, server, expected, rest(limit, began)).await?;
+                statement.check_not_dropped(link, server, expected, timeout).await?;
             }
             (
                 Operation::Release(_, version)
@@ -181,19 +191,19 @@ impl PostgresClaims {
                 | Operation::Peer(RenewSession(_, version, _)),
                 None,
             ) => {
-                statement.check_not_dropped(link, server, Expected::of(version), rest(limit, began)).await?;
+                statement.check_not_dropped(link, server, Expected::of(version), timeout).await?;
             }
             _ => {}
         }
-        self.notify(link, payload.as_slice(), rest(limit, began)).await;
+        link.announce(&self.channel, payload.as_slice(), timeout).await;
         answer(operation, server, &found)
     }
 }
 
 /// A claim has not changed the server row. That is a conflict only if somebody has just deleted the row.
-async fn check_counter(link: &Link, server: Server, uid: &str, limit: Duration) -> Result<(), Failure> {
+async fn check_counter(link: &Link, server: Server, uid: &str, timeout: Duration) -> Result<(), Failure> {
     let counter = Statement::read_row(LOCKS, SERVER_JOB.to_owned());
-    Ok(counter.check_not_dropped(link, server, Expected::Uid(uid), limit).await?)
+    Ok(counter.check_not_dropped(link, server, Expected::Uid(uid), timeout).await?)
 }
 
 /// The shard that an operation claims or releases.
@@ -211,13 +221,13 @@ fn are_alike(one: &Call<WithFailovers>, other: &Call<WithFailovers>) -> bool {
     key(one).is_some_and(|its| Some(its) == key(other))
 }
 
-fn reports(session: Session) -> Releases<'static> {
-    let next = |mut session: Session| async move {
-        let payloads = session.notified().await.ok()?;
+fn reports(listening: Arc<Primary>) -> Releases<'static> {
+    let next = |listening: Arc<Primary>| async move {
+        let payloads = listening.session.notified().await.ok()?;
         let missed = (payloads.len() == NOTIFICATIONS_MAX).then_some(WatchReport::Began);
-        Some((stream::iter(payloads.into_iter().map(|payload| read_payload(&payload)).chain(missed)), session))
+        Some((stream::iter(payloads.into_iter().map(|payload| read_payload(&payload)).chain(missed)), listening))
     };
-    stream::iter([WatchReport::Began]).chain(stream::unfold(session, next).flatten()).boxed()
+    stream::iter([WatchReport::Began]).chain(stream::unfold(listening, next).flatten()).boxed()
 }
 
 impl fmt::Debug for PostgresClaims {
@@ -236,7 +246,7 @@ impl ClaimAccess for PostgresClaims {
                 return Ok(self.call_in_pool(&[call], timeout).await?.swap_remove(0));
             }
             for (at, (_, link)) in self.pool.iter().enumerate() {
-                link.close_if_idle(if at == 0 { IDLE_MAX } else { EXTRA_IDLE_MAX });
+                link.connector.close_if_idle(if at == 0 { IDLE_MAX } else { EXTRA_IDLE_MAX });
             }
             self.carry_out(&self.session, &call, timeout).await
         })

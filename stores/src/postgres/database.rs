@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::failure::{TABLE, USER};
+use super::failure::{NOT_PRIMARY, PostgresError, Remedy, TABLE, USER};
 use super::settings::Settings;
+use crate::clock;
 use crate::contract::ElectionName;
 use crate::rotation::Rotation;
 use crate::time::Instant;
@@ -78,6 +79,26 @@ impl Database {
             message = message.replace(user, "…");
         }
         message
+    }
+
+    /// One failure that names each host. Refusals come last, because they may end with SQL to copy.
+    pub(super) fn summary(&self, failures: &[(usize, PostgresError)]) -> PostgresError {
+        let with = |is_refused| failures.iter().filter(move |(_, failure)| failure.is_refused() == is_refused);
+        let named =
+            |(host, failure): &(usize, PostgresError)| format!("{}: {}", self.settings.hosts[*host], failure.message);
+        let all: Vec<_> = with(false).chain(with(true)).map(named).collect();
+        PostgresError::new(self.remedy(failures), self.with_names(&all.join("; ")))
+    }
+
+    /// The refusal of one host is not final while another one, which may be the primary, is away.
+    fn remedy(&self, failures: &[(usize, PostgresError)]) -> Remedy {
+        let is_one_away = failures.iter().any(|(_, it)| !it.is_refused() && it.message != NOT_PRIMARY);
+        let remedy = |it: &PostgresError| {
+            if is_one_away && it.may_differ_on_other_host() { Remedy::TimeOrPerson } else { it.remedy }
+        };
+        let worst = failures.iter().map(|(_, failure)| remedy(failure)).max().unwrap_or(Remedy::Time);
+        let may_pass = worst == Remedy::PersonIfItLasts && self.rotation.on_refused(clock::now().boot);
+        if may_pass { Remedy::TimeOrPerson } else { worst }
     }
 
     pub(super) fn known(&self) -> MutexGuard<'_, Known> {

@@ -1,10 +1,15 @@
 //! A connection without a pooler. Its settings and its prepared statements last, so a call sends only its values.
 
-use futures_util::future::try_join;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::try_join3;
 use tokio::io::AsyncReadExt as _;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error, Row, Statement};
 
+use super::server_settings;
 use super::wire::{Established, Wire};
 
 /// Has a row if the process `$1` serves this connection, and sees the port `$2` at its other end. PgBouncer announces a
@@ -12,17 +17,15 @@ use super::wire::{Established, Wire};
 pub(super) const IS_DIRECT: &str =
     "SELECT '' WHERE pg_backend_pid()::text = $1 AND inet_client_port()::text IS NOT DISTINCT FROM $2";
 
-/// Each statement is planned once. That plan must use the index, also if the table is still empty.
-const SETTINGS: &str = "SET default_transaction_isolation = 'read committed'; \
-    SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off; SET jit = off";
+#[derive(Default)]
+pub(super) struct Direct(Mutex<Sent>);
 
-pub(super) struct Direct {
-    /// Statements that are sent before the next one.
-    settings: String,
-    /// The time limit that the server has, in milliseconds.
-    limit: u128,
-    /// No statement contains a value, so there are only as many as the program has.
-    prepared: Vec<(String, Statement)>,
+#[derive(Default)]
+struct Sent {
+    /// What the server's time limits are derived from.
+    attempt_timeout: Option<Duration>,
+    /// The statements that have succeeded. None contains a value, so there are only as many as the program has.
+    statements: BTreeMap<String, Option<Statement>>,
 }
 
 /// The id of the server's process, as it was announced at the login. The library shows it only in a request to cancel,
@@ -35,36 +38,42 @@ pub(super) async fn announced_process(client: &Client) -> Option<String> {
 }
 
 impl Direct {
-    pub(super) fn new(common_settings: &str) -> Self {
-        Self { settings: format!("{SETTINGS}; {common_settings};"), limit: 0, prepared: Vec::new() }
-    }
-
-    /// Runs one statement in a transaction of its own, and returns after the commit. The first use of a statement takes
-    /// a second round trip.
+    /// Runs one statement in a transaction of its own, and returns after the commit. That always takes one round trip: a
+    /// statement is prepared alongside its second use, for the later ones.
     pub(super) async fn query(
-        &mut self,
+        &self,
         client: &Client,
         sql: &str,
-        values: &[Option<String>],
-        limit: u128,
+        values: &[(&(dyn ToSql + Sync), Type)],
+        attempt_timeout: Duration,
     ) -> Result<Vec<Row>, Error> {
-        let Self { settings, limit: known, prepared } = self;
+        let known = self.sent().statements.get(sql).cloned();
         let set = async {
-            if *known != limit {
-                let limits = format!("SET statement_timeout = {limit}; SET lock_timeout = {}", limit / 2);
-                client.batch_execute(&format!("{settings}{limits}")).await?;
-                (*settings, *known) = (String::new(), limit);
+            if self.sent().attempt_timeout.replace(attempt_timeout) != Some(attempt_timeout) {
+                client.batch_execute(&server_settings::for_connection(attempt_timeout)).await?;
+            }
+            Ok(())
+        };
+        let prepare = async {
+            if matches!(known, Some(None)) {
+                let prepared = client.prepare_typed(sql, &vec![Type::TEXT; values.len()]).await?;
+                self.sent().statements.insert(sql.to_owned(), Some(prepared));
             }
             Ok(())
         };
         let query = async {
-            let at = prepared.iter().position(|(text, _)| text == sql).unwrap_or(prepared.len());
-            if at == prepared.len() {
-                prepared.push((sql.to_owned(), client.prepare_typed(sql, &vec![Type::TEXT; values.len()]).await?));
+            if let Some(Some(prepared)) = &known {
+                let values: Vec<_> = values.iter().map(|(value, _)| *value).collect();
+                return client.query(prepared, &values).await;
             }
-            let values: Vec<_> = values.iter().map(|value| value as &(dyn ToSql + Sync)).collect();
-            client.query(&prepared[at].1, &values).await
+            let rows = client.query_typed(sql, values).await?;
+            self.sent().statements.entry(sql.to_owned()).or_default();
+            Ok(rows)
         };
-        Ok(try_join(set, query).await?.1)
+        Ok(try_join3(set, prepare, query).await?.2)
+    }
+
+    fn sent(&self) -> MutexGuard<'_, Sent> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

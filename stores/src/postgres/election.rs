@@ -7,8 +7,9 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
+use super::connector::LinkUse;
 use super::database::Database;
-use super::link::{Link, LinkUse};
+use super::link::Link;
 use super::listener::{Listener, channel};
 use super::record::{read_record, record_json};
 use super::rows::{Change, Rows};
@@ -35,15 +36,15 @@ impl ElectionRow {
         Self { rows, listener: Listener::new(me.as_str()), most_failovers: AtomicI64::new(0) }
     }
 
-    async fn carry_out(&self, call: RecordCall, limit: Duration) -> Result<RecordAnswer, RecordError> {
+    async fn carry_out(&self, call: RecordCall, timeout: Duration) -> Result<RecordAnswer, RecordError> {
         let written = match call {
             RecordCall::Read => {
-                let answer = self.rows.read("", limit).await?;
+                let answer = self.rows.read("", timeout).await?;
                 let record = answer.row.as_ref().map(read_record).transpose()?;
                 let failovers = answer.server.failovers(record.as_ref());
                 // The core does not use this server. Another host, or the same address, may lead to the primary.
                 if self.most_failovers.fetch_max(failovers, Ordering::Relaxed) > failovers {
-                    self.rows.link.disconnect().await;
+                    self.rows.link.connector.disconnect();
                 }
                 let at = record.as_ref().map_or(Revision(0), |record| record.version);
                 return Ok(RecordAnswer::Read { record, at, server: answer.server });
@@ -51,7 +52,7 @@ impl ElectionRow {
             RecordCall::Create(creation) => {
                 let spec = RecordSpec { duration: Some(creation.duration), ..RecordSpec::default() };
                 let servers = [creation.server, creation.server.of_new_record()];
-                self.rows.create("", servers, &record_json(&spec, &RecordNote::default()), limit).await?
+                self.rows.create("", servers, &record_json(&spec, &RecordNote::default()), timeout).await?
             }
             RecordCall::Write(write) => {
                 let change = Change {
@@ -63,7 +64,7 @@ impl ElectionRow {
                     begins_term: write.begins_term,
                     record: record_json(&write.spec, &write.note),
                 };
-                self.rows.write("", &change, limit).await?
+                self.rows.write("", &change, timeout).await?
             }
         };
         let conflict = || RecordError::new(RecordErrorKind::Conflict, "the row or the server has changed");
@@ -78,8 +79,7 @@ impl RecordAccess for ElectionRow {
         timeout: Duration,
         _reports: &'a Reports,
     ) -> BoxFuture<'a, Result<RecordAnswer, RecordError>> {
-        // It ends before the core gives up, so that the core learns what each host has said.
-        self.carry_out(call, timeout * 19 / 20).boxed()
+        self.carry_out(call, timeout).boxed()
     }
 
     /// The core replaces a watch that stays silent, so this has no time limit.
@@ -91,10 +91,10 @@ impl RecordAccess for ElectionRow {
     ) -> BoxFuture<'a, Result<(), RecordError>> {
         Box::pin(async move {
             let channel = self.rows.channel.as_deref().unwrap_or_default();
-            let mut session = self.listener.listen(&self.rows.link, channel).await?;
+            let listening = self.listener.listen(&self.rows.link, channel).await?;
             loop {
                 reports.tell(RecordEvent::Notified { watch }).await;
-                session.notified().await?;
+                listening.session.notified().await?;
             }
         })
     }

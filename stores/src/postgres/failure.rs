@@ -2,11 +2,13 @@
 
 use std::error::Error as _;
 use std::io;
+use std::time::Duration;
 
 use rustls::{AlertDescription, CertificateError};
 
 use crate::contract::StoreError;
 use crate::election::RecordError;
+use crate::input::HumanDuration;
 use crate::locks::Failure;
 
 /// The codes of PostgreSQL that are handled.
@@ -14,6 +16,7 @@ pub(super) const NO_PRIVILEGE: &str = "42501";
 pub(super) const LOCK_TIMEOUT: &str = "55P03";
 pub(super) const NO_ENTRY_IN_HBA: &str = "28000";
 pub(super) const UNTRANSLATABLE: &str = "22P05";
+const TOO_MANY_CONNECTIONS: &str = "53300";
 const NO_TABLE: &str = "42P01";
 const WRONG_PASSWORD: &str = "28P01";
 const NO_DATABASE: &str = "3D000";
@@ -71,8 +74,23 @@ impl PostgresError {
         Self::new(Remedy::Time, message)
     }
 
+    pub(super) fn silent(waited: Duration) -> Self {
+        Self::passing(format!("no answer within {}", HumanDuration(waited)))
+    }
+
+    /// Of the failures at a host's addresses, a refusal says most. Otherwise the last one does, because an address that
+    /// this machine cannot reach fails first.
+    pub(super) fn most_telling(failures: Vec<Self>) -> Self {
+        failures.into_iter().max_by_key(Self::is_refused).unwrap_or_else(|| Self::passing("its name has no address"))
+    }
+
     pub(super) fn is_refused(&self) -> bool {
         self.remedy > Remedy::Time
+    }
+
+    /// The server or PgBouncer has no room for one more connection.
+    pub(super) fn is_connection_limit(&self) -> bool {
+        self.code == TOO_MANY_CONNECTIONS || self.message.contains("no more connections allowed")
     }
 
     /// Each server has its own `pg_hba.conf` and certificate, but all have the same passwords and databases.
@@ -124,6 +142,14 @@ impl PostgresError {
         let message = if fix.is_empty() { format!("{text} (SQLSTATE {code})") } else { format!("{text}; {fix}") };
         Self { remedy, message, code: code.to_owned() }
     }
+}
+
+/// For a request that has no second try.
+pub(super) async fn within<T>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, PostgresError>>,
+) -> Result<T, PostgresError> {
+    tokio::time::timeout(limit, request).await.unwrap_or_else(|_elapsed| Err(PostgresError::silent(limit)))
 }
 
 /// These stand for the user and the table in a message or a statement, until the connection has put in their names.

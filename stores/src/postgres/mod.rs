@@ -1,12 +1,14 @@
 //! `--lock postgres`: each election, each job and each held named lock is one row of a table in PostgreSQL.
 
 mod answer;
+mod background;
 mod catalog;
 mod certificate;
 mod check;
 mod claim_rows;
 mod claim_statements;
 mod claims;
+mod connector;
 mod database;
 mod direct;
 mod election;
@@ -15,15 +17,18 @@ mod failure;
 mod host;
 mod link;
 mod listener;
+mod login;
 mod misplaced_password;
 mod parameters;
 mod parts;
 mod password;
+mod pipeline;
 mod record;
 mod records;
 mod rows;
 mod schema;
 mod search;
+mod server_settings;
 mod session;
 mod settings;
 mod statement;

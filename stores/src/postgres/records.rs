@@ -4,15 +4,16 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::connector::LinkUse;
 use super::database::Database;
-use super::link::{Link, LinkUse};
+use super::link::Link;
 use super::rows::{Change, Row, Rows};
 use crate::contract::{ConditionalWrite, NamedRecord, Records, StoreCall};
 use crate::once::JobName;
 use crate::records::{Lookup, Stored, Unchanged, Version};
 
-/// A little less than a request about a job may take, so that its error can say what each host has said.
-const CALL_TIMEOUT: Duration = Duration::from_millis(2800);
+/// Jobs have no timings of their own, so this is the default of an election.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2500);
 
 pub(super) struct RecordRows(Rows);
 
@@ -31,13 +32,13 @@ impl fmt::Debug for RecordRows {
 impl Records for RecordRows {
     fn read<'a>(&'a self, name: &'a JobName) -> StoreCall<'a, Lookup<Vec<u8>>> {
         Box::pin(async move {
-            let answer = self.0.read(name.as_str(), CALL_TIMEOUT).await?;
+            let answer = self.0.read(name.as_str(), ATTEMPT_TIMEOUT).await?;
             Ok(Lookup { server: answer.server, stored: answer.row.as_ref().map(stored) })
         })
     }
 
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>> {
-        Box::pin(async move { Ok(self.0.jobs(CALL_TIMEOUT).await?.iter().filter_map(named).collect()) })
+        Box::pin(async move { Ok(self.0.jobs(ATTEMPT_TIMEOUT).await?.iter().filter_map(named).collect()) })
     }
 
     fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
@@ -46,16 +47,16 @@ impl Records for RecordRows {
             let written = if let Some(Version { uid, number: version, .. }) = version {
                 let change =
                     Change { server, uid: &uid.0, version, holder: None, term: None, begins_term: false, record };
-                self.0.write(name.as_str(), &change, CALL_TIMEOUT).await?
+                self.0.write(name.as_str(), &change, ATTEMPT_TIMEOUT).await?
             } else {
-                self.0.create(name.as_str(), [server; 2], &record, CALL_TIMEOUT).await?
+                self.0.create(name.as_str(), [server; 2], &record, ATTEMPT_TIMEOUT).await?
             };
             Ok(written.map(|row| row.version()))
         })
     }
 
     fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool> {
-        Box::pin(async move { Ok(self.0.delete(name.as_str(), version, CALL_TIMEOUT).await?) })
+        Box::pin(async move { Ok(self.0.delete(name.as_str(), version, ATTEMPT_TIMEOUT).await?) })
     }
 }
 

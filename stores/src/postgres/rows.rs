@@ -9,8 +9,7 @@ use serde_json::Value;
 use super::answer::{Answer, server};
 use super::failure::{PostgresError, TABLE};
 use super::link::Link;
-use super::statement::{Expected, IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement, rest, texts};
-use crate::clock;
+use super::statement::{Expected, IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement, texts};
 use crate::contract::{RECORDS_LISTED_MAX, SurveyScope};
 use crate::election::NotedTerm;
 use crate::ids::{Revision, Server, Uid};
@@ -38,6 +37,9 @@ pub(super) struct Row {
     pub(super) record: Value,
     /// The server's clock in milliseconds. Only [`Rows::of_elections`] reads it.
     read_at: Option<i64>,
+    /// A write has found this row instead of the version that it expected.
+    #[serde(default)]
+    is_conflict: bool,
 }
 
 impl Row {
@@ -82,9 +84,9 @@ impl Rows {
         &self,
         statement: &Statement,
         server: Server,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Answer<Row>, PostgresError> {
-        let (server, mut rows) = statement.run(&self.link, server, limit).await?;
+        let (server, mut rows) = statement.run(&self.link, server, timeout).await?;
         if rows.len() > 1 {
             return Err(PostgresError::refused(
                 "the table bellwether has several rows with one key; restore its primary key",
@@ -93,12 +95,12 @@ impl Rows {
         Ok(Answer { server, row: rows.pop() })
     }
 
-    async fn select(&self, select: &str, limit: Duration) -> Result<(Server, Vec<Row>), PostgresError> {
-        Statement::new(NO_PART, String::new(), select, Vec::new()).run(&self.link, Server::ONLY, limit).await
+    async fn select(&self, select: &str, timeout: Duration) -> Result<(Server, Vec<Row>), PostgresError> {
+        Statement::new(NO_PART, String::new(), select, Vec::new()).run(&self.link, Server::ONLY, timeout).await
     }
 
-    pub(super) async fn read(&self, job: &str, limit: Duration) -> Result<Answer<Row>, PostgresError> {
-        self.run_one(&Statement::read_row(NO_PART, job.to_owned()), Server::ONLY, limit).await
+    pub(super) async fn read(&self, job: &str, timeout: Duration) -> Result<Answer<Row>, PostgresError> {
+        self.run_one(&Statement::read_row(NO_PART, job.to_owned()), Server::ONLY, timeout).await
     }
 
     /// Creates the row if it is missing on `server`. It says that `written_on` wrote it.
@@ -107,7 +109,7 @@ impl Rows {
         job: &str,
         [server, written_on]: [Server; 2],
         record: &str,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Option<Row>, PostgresError> {
         let insert = format!(
             "INSERT INTO {TABLE} AS r (namespace, election, job, uid, version, timeline, server_started, record)
@@ -116,7 +118,7 @@ impl Rows {
         );
         let [timeline, started] = texts(written_on);
         let insert = Statement::new(NO_PART, job.to_owned(), &insert, vec![record.to_owned(), timeline, started]);
-        self.change(&insert, server, Expected::Missing, limit).await
+        self.change(&insert, server, Expected::Missing, timeout).await
     }
 
     /// A renewal sets the term to the value that it has. PostgreSQL does not count that as a change of the key.
@@ -124,7 +126,7 @@ impl Rows {
         &self,
         job: &str,
         change: &Change<'_>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Option<Row>, PostgresError> {
         // A version is also above the term that is written, because that may be the version of a lost write.
         let next = format!("greatest({NEXT_VERSION}, $11::bigint + 1)");
@@ -144,8 +146,14 @@ impl Rows {
             term.map(|term| term.token.0.to_string()),
             Some(begins_term.to_string()),
         ];
-        let update = Statement::with_nulls(NO_PART, job.to_owned(), &update, values);
-        self.change(&update, *server, Expected::UidAndVersion(uid, version.0), limit).await
+        // The usual conflict shows its cause at once. A renewal has no time for another round trip.
+        let found = format!(
+            "SELECT row FROM written UNION ALL SELECT (to_jsonb(r) || jsonb_build_object('is_conflict', true))::json
+             FROM {TABLE} r WHERE {IS_ROW} AND r.version <> $8::bigint"
+        );
+        let update =
+            Statement::with_nulls(NO_PART, job.to_owned(), &found, values).after(&format!("written AS ({update})"));
+        self.change(&update, *server, Expected::UidAndVersion(uid, version.0), timeout).await
     }
 
     async fn change(
@@ -153,28 +161,29 @@ impl Rows {
         statement: &Statement,
         server: Server,
         expected: Expected<'_>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Option<Row>, PostgresError> {
-        let began = clock::now().boot;
-        let written = self.run_one(statement, server, limit).await?.row;
+        let written = self.run_one(statement, server, timeout).await?.row;
+        if written.as_ref().is_some_and(|row| row.is_conflict) {
+            return Ok(None);
+        }
         if written.is_none() {
-            statement.check_not_dropped(&self.link, server, expected, rest(limit, began)).await?;
+            statement.check_not_dropped(&self.link, server, expected, timeout).await?;
         } else if let Some(channel) = &self.channel {
-            // The write has succeeded. Standbys read the row when a renewal is missing.
-            self.link.notify(channel, &[String::new()], rest(limit, began)).await.ok();
+            self.link.announce(channel, &[String::new()], timeout).await;
         }
         Ok(written)
     }
 
     /// Returns whether the row had this version.
-    pub(super) async fn delete(&self, job: &str, version: &Version, limit: Duration) -> Result<bool, PostgresError> {
+    pub(super) async fn delete(&self, job: &str, version: &Version, timeout: Duration) -> Result<bool, PostgresError> {
         let delete =
             format!("DELETE FROM {TABLE} r WHERE {IS_ROW} AND r.uid::text = $6 AND r.version = $7::bigint {RETURNING}");
         let values = vec![version.uid.0.to_string(), version.number.0.to_string()];
-        let (statement, began) = (Statement::new(NO_PART, job.to_owned(), &delete, values), clock::now().boot);
-        let answer = self.run_one(&statement, Server::ONLY, limit).await?;
+        let statement = Statement::new(NO_PART, job.to_owned(), &delete, values);
+        let answer = self.run_one(&statement, Server::ONLY, timeout).await?;
         if answer.row.is_none() {
-            statement.check_not_dropped(&self.link, answer.server, Expected::of(version), rest(limit, began)).await?;
+            statement.check_not_dropped(&self.link, answer.server, Expected::of(version), timeout).await?;
         }
         Ok(answer.row.is_some())
     }
@@ -184,7 +193,7 @@ impl Rows {
         &self,
         scope: SurveyScope,
         most: usize,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<(Server, Vec<Row>), PostgresError> {
         let (all_namespaces, all_elections) = (scope == SurveyScope::Store, scope != SurveyScope::Election);
         let select = format!(
@@ -193,16 +202,16 @@ impl Rows {
              AND (election = $2 OR {all_elections}) AND election NOT LIKE '%/%'
              ORDER BY namespace, election, job LIMIT {most}"
         );
-        let (server, mut rows) = self.select(&select, limit).await?;
+        let (server, mut rows) = self.select(&select, timeout).await?;
         rows.sort_by(|one, other| (&one.namespace, &one.election).cmp(&(&other.namespace, &other.election)));
         Ok((server, rows))
     }
 
-    pub(super) async fn jobs(&self, limit: Duration) -> Result<Vec<Row>, PostgresError> {
+    pub(super) async fn jobs(&self, timeout: Duration) -> Result<Vec<Row>, PostgresError> {
         let select = format!(
             "SELECT to_json(r) AS row FROM {TABLE} r WHERE namespace = $1 AND election = $2 AND job <> ''
              ORDER BY job LIMIT {RECORDS_LISTED_MAX}"
         );
-        Ok(self.select(&select, limit).await?.1)
+        Ok(self.select(&select, timeout).await?.1)
     }
 }

@@ -45,7 +45,7 @@ fn mark(schema: &str) -> String {
 
 /// Returns those of the tables that have any row of this election.
 pub(super) async fn with_election(
-    session: &mut Session,
+    session: &Session,
     database: &Database,
     tables: &[String],
 ) -> Result<Vec<String>, PostgresError> {
@@ -57,13 +57,13 @@ pub(super) async fn with_election(
         |(at, table)| format!("(SELECT '{at}' FROM {table} WHERE namespace = $1 AND election IN ({parts}) LIMIT 1)");
     let selects: Vec<_> = tables.iter().enumerate().map(select).collect();
     let election = [Some(database.election.namespace.as_str()), Some(database.election.name.as_str())];
-    let found = session.run(&selects.join(" UNION ALL "), &election, database.settings.connect_timeout).await?;
+    let found = session.run(&selects.join(" UNION ALL "), &election, database.settings.set_up_timeout()).await?;
     Ok(found.iter().filter_map(|at| tables.get(at.parse::<usize>().ok()?).cloned()).collect())
 }
 
 /// Fails if the election would begin in a second table. Returns a warning if it is in two already, or may be.
 pub(super) async fn check_only_table(
-    session: &mut Session,
+    session: &Session,
     database: &Database,
     catalog: &Catalog,
 ) -> Result<Option<String>, PostgresError> {

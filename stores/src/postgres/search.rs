@@ -1,27 +1,34 @@
 //! Finds the primary. All hosts are asked, because a former primary that has booted again accepts writes too.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use tokio::time::timeout;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
 use super::database::Database;
 use super::failure::PostgresError;
-use super::password;
-use super::session::{Login, Session};
+use super::login::login;
+use super::session::Session;
 use super::table::{self, Table};
 use crate::clock;
 use crate::input::HumanDuration;
+use crate::resolver::{self, Address};
 use crate::time::Instant;
 
-/// How long the other hosts may still answer after a primary has. A frozen host delays each new connection by this.
+/// How long the other hosts may still answer after a primary has. A frozen host delays each new connection by this. Slow
+/// hosts differ by more, so the others get at least half of the time that the first has needed.
 pub(super) const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
-/// How many addresses of one name are tried. They share its time limit.
-const ADDRESSES_MAX: u32 = 8;
+/// The packets of an attempt that takes longer may be lost, so a second one can begin beside it.
+const ATTEMPT_OVERDUE: Duration = Duration::from_secs(4);
+/// With several hosts, old addresses serve only after this time, because a former primary may have kept its address while
+/// the primary has a new one. A look-up takes 5 s if the first name server is silent.
+const OLD_ADDRESSES_DELAY: Duration = Duration::from_millis(5250);
 
 /// A connection to a host that accepts writes.
 pub(super) struct Primary {
@@ -45,118 +52,154 @@ impl Primary {
     }
 }
 
-/// It outlasts the call that began it, because connecting may take longer than one call may.
-#[derive(Default)]
 pub(super) struct Search {
-    attempts: Vec<Attempt>,
-    /// The primary with the highest timeline so far, and until when others are waited for.
-    best: Option<(Primary, Instant)>,
+    database: Arc<Database>,
+    /// The only host to ask, if there is one.
+    only: watch::Sender<Option<usize>>,
+    /// The last failure of each host.
+    failures: Mutex<BTreeMap<usize, PostgresError>>,
 }
 
 struct Attempt {
     host: usize,
-    ends: Instant,
-    future: BoxFuture<'static, Result<Primary, PostgresError>>,
+    began: Instant,
+    future: BoxFuture<'static, Result<(Primary, Duration), PostgresError>>,
 }
+
+/// The primary with the highest timeline so far, and until when others are waited for.
+type Best = Option<(Primary, Instant)>;
 
 impl Search {
-    /// Adds what the other hosts have said to `failures`. Cancel-safe. With `only`, no other host is asked.
-    pub(super) async fn primary(
-        &mut self,
-        database: &Arc<Database>,
-        only: Option<usize>,
-        failures: &mut Vec<(usize, PostgresError)>,
-    ) -> Option<Primary> {
-        if self.best.as_mut().is_none_or(|(best, _)| only.is_some() || !best.session.is_open()) {
-            self.best = None;
-            self.begin_attempts(database, only);
-        }
-        while !self.attempts.is_empty() {
-            let left = self.best.as_ref().map_or(Duration::MAX, |(_, until)| until.since(clock::now().boot));
+    pub(super) fn new(database: &Arc<Database>, only: Option<usize>) -> Self {
+        Self { database: Arc::clone(database), only: watch::Sender::new(only), failures: Mutex::default() }
+    }
+
+    /// Makes the running search try those hosts again that have failed or are overdue.
+    pub(super) fn ask_again(&self, only: Option<usize>) {
+        self.only.send_replace(only);
+    }
+
+    /// Ends when a primary is chosen, or all attempts have failed.
+    pub(super) async fn run(&self) -> Result<Primary, PostgresError> {
+        let (mut asked, mut attempts, mut best) = (self.only.subscribe(), Vec::new(), Best::None);
+        self.begin_attempts(&mut attempts, &mut best);
+        while !attempts.is_empty() {
+            let left = best.as_ref().map_or(Duration::MAX, |(_, until)| until.since(clock::now().boot));
             let next = poll_fn(|context| {
-                let mut polled = self.attempts.iter_mut().map(|it| it.future.poll_unpin(context)).enumerate();
+                let mut polled = attempts.iter_mut().map(|it| it.future.poll_unpin(context)).enumerate();
                 polled.find(|(_, poll)| poll.is_ready()).map_or(Poll::Pending, |(at, poll)| poll.map(|it| (at, it)))
             });
-            let Ok((position, result)) = timeout(left, next).await else { break };
-            let host = self.attempts.remove(position).host;
-            match result {
-                Ok(primary) => self.compare(primary),
-                Err(failure) => failures.push((host, failure)),
-            }
-        }
-        self.attempts.clear();
-        self.best.take().map(|(best, _)| best)
-    }
-
-    /// Begins an attempt for each host that has none.
-    fn begin_attempts(&mut self, database: &Arc<Database>, only: Option<usize>) {
-        let (now, is_asked) = (clock::now().boot, |host: &usize| only.is_none_or(|only| only == *host));
-        self.attempts.retain(|attempt| now < attempt.ends && is_asked(&attempt.host));
-        for host in (0..database.settings.hosts.len()).filter(is_asked) {
-            if self.attempts.iter().all(|attempt| attempt.host != host) {
-                let ends = now.after(database.settings.connect_timeout);
-                self.attempts.push(Attempt { host, ends, future: connect(Arc::clone(database), host) });
-            }
-        }
-    }
-
-    /// Of two with one timeline, all processes choose the one that the settings name first.
-    fn compare(&mut self, mut other: Primary) {
-        let Some((best, _)) = &mut self.best else {
-            self.best = Some((other, clock::now().boot.after(COMPARISON_TIMEOUT)));
-            return;
-        };
-        if (other.table.server.timeline, best.host) > (best.table.server.timeline, other.host) {
-            std::mem::swap(best, &mut other);
-        }
-        // Two poolers can lead to one server.
-        best.rival = (best.table.server != other.table.server).then_some(other.host).or(best.rival).or(other.rival);
-    }
-}
-
-/// Reads the password and the certificates for a host.
-pub(super) async fn login(database: &Arc<Database>, host: usize) -> Result<Login<'_>, PostgresError> {
-    let (settings, of_thread) = (&database.settings, Arc::clone(database));
-    let read = move || {
-        let settings = &of_thread.settings;
-        let password = password::find(&settings.password, &settings.hosts[host], &settings.database, &settings.user);
-        (password, settings.tls.config())
-    };
-    let (password, tls) = tokio::task::spawn_blocking(read).await.map_err(std::io::Error::from)?;
-    Ok(Login { settings, host: &settings.hosts[host], password, tls: tls? })
-}
-
-/// Connects to a host, and checks that it is a primary with the table.
-pub(super) fn connect(database: Arc<Database>, host: usize) -> BoxFuture<'static, Result<Primary, PostgresError>> {
-    let limit = database.settings.connect_timeout;
-    let silent =
-        move || PostgresError::passing(format!("no connection within connect_timeout, {}", HumanDuration(limit)));
-    let attempt = async move {
-        let login = login(&database, host).await?;
-        let (position, host) = (host, login.host);
-        let addresses: Vec<_> = if host.socket().is_some() {
-            vec![None]
-        } else {
-            let all = tokio::net::lookup_host((host.name.as_str(), host.port)).await?;
-            all.zip(0..ADDRESSES_MAX).map(|(address, _)| Some(address)).collect()
-        };
-        let share = limit / u32::try_from(addresses.len().max(1)).unwrap_or(ADDRESSES_MAX);
-        let mut worst: Option<PostgresError> = None;
-        for address in addresses {
-            let open = async {
-                let mut session = login.open(address).await?;
-                let table = table::prepare(&mut session, &database).await?;
-                Ok(Primary { host: position, session, table, rival: None })
-            };
-            match timeout(share, open.boxed()).await.unwrap_or_else(|_elapsed| Err(silent())) {
-                Ok(connected) => {
-                    database.rotation.on_accepted();
-                    return Ok(connected);
+            tokio::select! {
+                biased;
+                (position, result) = next => {
+                    let Attempt { host, began, .. } = attempts.remove(position);
+                    match result {
+                        Ok((primary, took)) => {
+                            attempts.retain(|it| it.host != host);
+                            compare(&mut best, primary, took);
+                        }
+                        Err(failure) => {
+                            // An older attempt that is overtaken is lost, unless it has taken the last connection.
+                            attempts.retain(|it| it.host != host || it.began > began || failure.is_connection_limit());
+                            self.failures().insert(host, failure);
+                        }
+                    }
                 }
-                Err(failure) => worst = worst.filter(PostgresError::is_refused).or(Some(failure)),
+                () = sleep(left) => break,
+                _ = asked.changed() => self.begin_attempts(&mut attempts, &mut best),
             }
         }
-        Err(worst.unwrap_or_else(|| PostgresError::passing("its name has no address")))
+        best.map(|(best, _)| best).ok_or_else(|| self.database.summary(&Vec::from_iter(self.failures().clone())))
+    }
+
+    pub(super) fn has_refusal(&self) -> bool {
+        self.failures().values().any(PostgresError::is_refused)
+    }
+
+    /// What the hosts have said so far. `silent` stands for those that have said nothing.
+    pub(super) fn failure_so_far(&self, silent: &PostgresError) -> PostgresError {
+        let failure_of = |host: usize| match self.failures().get(&host) {
+            Some(failure) => (host, failure.clone()),
+            None if resolver::is_resolving(&self.database.settings.hosts[host].name) => {
+                (host, PostgresError::passing("the look-up of its name has not ended; check the name servers"))
+            }
+            None => (host, silent.clone()),
+        };
+        self.database.summary(&self.hosts().map(failure_of).collect::<Vec<_>>())
+    }
+
+    fn hosts(&self) -> std::ops::Range<usize> {
+        self.only.borrow().map_or(0..self.database.settings.hosts.len(), |only| only..only + 1)
+    }
+
+    /// A host has at most two attempts. The older one stays in case the host is slow, and the newer one is replaced in
+    /// case the host was away.
+    fn begin_attempts(&self, attempts: &mut Vec<Attempt>, best: &mut Best) {
+        let (now, hosts) = (clock::now().boot, self.hosts());
+        attempts.retain(|attempt| hosts.contains(&attempt.host));
+        best.take_if(|(best, _)| !hosts.contains(&best.host) || !best.session.pipeline.is_open());
+        let is_compared = hosts.len() > 1;
+        for host in hosts.filter(|_| best.is_none()) {
+            let own: Vec<_> = (0..attempts.len()).filter(|at| attempts[*at].host == host).collect();
+            if own.iter().all(|at| now.since(attempts[*at].began) >= ATTEMPT_OVERDUE) {
+                if let [_, newer] = own[..] {
+                    attempts.remove(newer);
+                }
+                let future = connect(Arc::clone(&self.database), host, is_compared).boxed();
+                attempts.push(Attempt { host, began: now, future });
+            }
+        }
+    }
+
+    fn failures(&self) -> MutexGuard<'_, BTreeMap<usize, PostgresError>> {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Of two with one timeline, all processes choose the one that the settings name first.
+fn compare(so_far: &mut Best, mut other: Primary, took: Duration) {
+    let Some((best, _)) = so_far else {
+        *so_far = Some((other, clock::now().boot.after(COMPARISON_TIMEOUT.max(took / 2))));
+        return;
     };
-    async move { timeout(limit, attempt.boxed()).await.unwrap_or_else(|_elapsed| Err(silent())) }.boxed()
+    if (other.table.server.timeline, best.host) > (best.table.server.timeline, other.host) {
+        std::mem::swap(best, &mut other);
+    }
+    // Two poolers can lead to one server.
+    best.rival = (best.table.server != other.table.server).then_some(other.host).or(best.rival).or(other.rival);
+}
+
+/// Connects to a host, and checks that it is a primary with the table. Also returns how long that took after the look-up.
+async fn connect(
+    database: Arc<Database>,
+    host: usize,
+    is_compared: bool,
+) -> Result<(Primary, Duration), PostgresError> {
+    let (database, limit) = (&database, database.settings.connect_timeout);
+    let attempt = async {
+        let login = &login(database, host).await?;
+        let open = |address: Option<Address>| {
+            async move {
+                let began = clock::now().boot;
+                let mut session = login.open(address.as_ref()).await?;
+                let table = table::prepare(&mut session, database).await?;
+                database.rotation.on_accepted();
+                Ok((Primary { host, session, table, rival: None }, clock::now().boot.since(began)))
+            }
+            .boxed()
+        };
+        if login.host.socket().is_some() {
+            return open(None).await;
+        }
+        let (name, port) = (&login.host.name, login.host.port);
+        let addresses = if is_compared {
+            resolver::resolve_with_delay(name, port, OLD_ADDRESSES_DELAY).await?
+        } else {
+            resolver::resolve(name, port).await?
+        };
+        resolver::first_success(addresses, |address| open(Some(address))).await.map_err(PostgresError::most_telling)
+    };
+    timeout(limit, attempt).await.unwrap_or_else(|_elapsed| {
+        Err(PostgresError::passing(format!("no connection within connect_timeout, {}", HumanDuration(limit))))
+    })
 }

@@ -10,10 +10,8 @@ use serde::de::DeserializeOwned;
 use super::answer::{ANSWER, SERVER};
 use super::failure::{PostgresError, TABLE};
 use super::link::Link;
-use crate::clock;
 use crate::ids::Server;
 use crate::records::Version;
-use crate::time::Instant;
 use crate::timestamps::timestamp;
 
 pub(super) const IS_ROW: &str = "r.namespace = $1 AND r.election = $2 AND r.job = $3";
@@ -71,13 +69,13 @@ impl Statement {
         &self,
         link: &Link,
         server: Server,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<(Server, Vec<R>), PostgresError> {
         let (election, [timeline, started]) = (&link.database.election, texts(server));
         let name = format!("{}{}", election.name, self.part);
         let key = [&election.namespace, &name, &self.job, &timeline, &started].map(|value| Some(value.as_str()));
         let values: Vec<_> = key.into_iter().chain(self.values.iter().map(Option::as_deref)).collect();
-        let answers = link.run(&format!("{SERVER}, {} {ANSWER}", self.queries), &values, limit).await?;
+        let answers = link.run(&format!("{SERVER}, {} {ANSWER}", self.queries), &values, timeout).await?;
         let answered = answers.first().map(|answer| answer.server);
         let answered = answered.ok_or_else(|| PostgresError::passing("the answer does not name its server"))?;
         Ok((answered, answers.into_iter().filter_map(|answer| answer.row).collect()))
@@ -90,14 +88,14 @@ impl Statement {
         link: &Link,
         server: Server,
         expected: Expected<'_>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<(), PostgresError> {
         #[derive(Deserialize)]
         struct Found {
             uid: String,
             version: i64,
         }
-        let read = Self::read_row(self.part, self.job.clone()).run::<Found>(link, server, limit).await;
+        let read = Self::read_row(self.part, self.job.clone()).run::<Found>(link, server, timeout).await;
         let holds = |rows: &[Found]| match (expected, rows) {
             (Expected::Missing, []) => true,
             (Expected::Uid(uid), [row]) => row.uid == uid,
@@ -105,15 +103,10 @@ impl Statement {
             _ => false,
         };
         if read.is_ok_and(|(answered, rows)| answered == server && holds(&rows)) {
-            return Err(link.refuse(IS_DROPPED).await);
+            return Err(link.connector.refuse(IS_DROPPED));
         }
         Ok(())
     }
-}
-
-/// What is left of the time for a call.
-pub(super) fn rest(limit: Duration, began: Instant) -> Duration {
-    limit.saturating_sub(clock::now().boot.since(began))
 }
 
 /// The server knows `Z` only from its `timezone_abbreviations`.

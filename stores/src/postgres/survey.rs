@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::connector::LinkUse;
 use super::database::Database;
-use super::link::{Link, LinkUse};
+use super::failure::PostgresError;
+use super::link::Link;
 use super::record::read_record;
 use super::records::named;
 use super::rows::{Row, Rows};
@@ -40,7 +42,14 @@ async fn survey(rows: &Rows, scope: SurveyScope, timeout: Duration) -> Result<Su
     let database = &rows.link.database;
     // A silent host must not use up the time of one that has answered.
     let limit = if database.settings.hosts.len() > 1 { timeout.saturating_add(COMPARISON_TIMEOUT) } else { timeout };
-    let (server, rows) = match rows.of_elections(scope, ROWS_MAX + 1, limit).await {
+    let read = tokio::time::timeout(limit, rows.of_elections(scope, ROWS_MAX + 1, limit)).await;
+    let read = read.unwrap_or_else(|_elapsed| {
+        let connector = &rows.link.connector;
+        // The next survey must not depend on a connection that may be dead.
+        connector.begin_second_try();
+        Err(connector.explain_silence(PostgresError::silent(limit), connector.current().as_deref()))
+    });
+    let (server, rows) = match read {
         Err(_) if database.known().lacks_table => {
             let note = if database.settings.schema.is_some() {
                 "the schema in the URL has no table bellwether; leave out ?schema= to look in the others"

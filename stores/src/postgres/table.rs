@@ -1,5 +1,6 @@
 //! Chooses and checks the table on each new connection, and creates it if the database has none.
 
+use futures_util::future::join3;
 use tracing::warn;
 
 use super::catalog::{Catalog, CatalogTable, IS_OURS, Right, SchemaState, inspect, marked_count};
@@ -58,12 +59,29 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
     if database.is_dry_run {
         session.always_roll_back();
     }
-    let mut catalog = inspect(session, database).await?;
+    let (timeout, commits) = (database.settings.set_up_timeout(), !database.is_only_read && !database.is_dry_run);
+    let is_direct = async { commits && session.is_direct(timeout).await };
+    // These share one round trip.
+    let (catalog, server, is_direct) =
+        join3(inspect(session, database), answer::server_of(session, timeout), is_direct).await;
+    let catalog = catalog?;
     database.known().has_synchronous_names = catalog.has_synchronous_names;
     if !database.is_only_read {
         session.insist_on_writing();
     }
-    let server = answer::server_of(session, database.settings.connect_timeout).await?;
+    let table = find_or_create(session, database, catalog, server?).await?;
+    if is_direct {
+        session.use_directly();
+    }
+    Ok(table)
+}
+
+async fn find_or_create(
+    session: &Session,
+    database: &Database,
+    mut catalog: Catalog,
+    server: Server,
+) -> Result<Table, PostgresError> {
     let mut choice = choose(session, database, &catalog).await?;
     let is_new = choice == TableChoice::Create;
     if is_new && database.is_only_read {
@@ -117,7 +135,7 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
     Ok(Table { name: table.name(), server, warnings: warnings.into_iter().flatten().collect(), is_urgent })
 }
 
-async fn choose(session: &mut Session, database: &Database, catalog: &Catalog) -> Result<TableChoice, PostgresError> {
+async fn choose(session: &Session, database: &Database, catalog: &Catalog) -> Result<TableChoice, PostgresError> {
     let (tables, used) = (&catalog.tables, database.known().table.clone());
     let used = tables.iter().position(|table| Some(table.name()) == used);
     let mut with_election = Vec::new();
@@ -212,9 +230,9 @@ fn rights_warning(table: &CatalogTable, catalog: &Catalog, is_new: bool) -> Opti
 }
 
 /// A user without special rights sees one row for each replica server, but not whether it is the synchronous one.
-async fn replica_warning(session: &mut Session, database: &Database) -> Option<String> {
+async fn replica_warning(session: &Session, database: &Database) -> Option<String> {
     let any = "SELECT '' FROM pg_stat_replication LIMIT 1";
-    session.run(any, &[], database.settings.connect_timeout).await.ok()?.is_empty().then(|| {
+    session.run(any, &[], database.settings.set_up_timeout()).await.ok()?.is_empty().then(|| {
         "synchronous_standby_names is set, but no synchronous replica server is connected. Until one is, no job starts, \
          and nobody leads unless synchronous_commit is local or off"
             .to_owned()
@@ -222,12 +240,12 @@ async fn replica_warning(session: &mut Session, database: &Database) -> Option<S
 }
 
 /// Two processes may want to create a table in different schemas. They take turns, and the second finds the first's.
-async fn create(session: &mut Session, database: &Database, catalog: &Catalog) -> Result<(), PostgresError> {
+async fn create(session: &Session, database: &Database, catalog: &Catalog) -> Result<(), PostgresError> {
     let Some(schema) = &catalog.schema else {
         let why = "the user may use no schema of its search_path; grant it USAGE on one, or name one with ?schema= in the URL";
         return Err(PostgresError::new(Remedy::PersonIfItLasts, why));
     };
-    let (name, limit) = (format!("{schema}.bellwether"), database.settings.connect_timeout);
+    let (name, limit) = (format!("{schema}.bellwether"), database.settings.set_up_timeout());
     let mut sql = format!("{}; REVOKE ALL ON {name} FROM {};", definition(&name), catalog.public_roles.join(", "));
     if catalog.schema_state == SchemaState::Missing {
         sql = format!("{} {sql}", schema::definition(schema));

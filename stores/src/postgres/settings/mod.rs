@@ -26,8 +26,10 @@ const WITH_PRIMARY: &[&str] =
     &["any", "read-write", "primary", "prefer-standby", "master", "preferPrimary", "preferSecondary", "preferSlave"];
 /// PostgreSQL cuts longer names.
 const NAME_BYTES_MAX: usize = 63;
-/// psql waits for ever. A connection that takes longer than this is probably lost, and a new one is faster.
-const CONNECT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
+/// psql waits for ever, but by default the server ends a login after this time. A connection that hangs blocks no newer one.
+const CONNECT_TIMEOUT_DEFAULT: Duration = Duration::from_mins(1);
+/// A statement waits half of this for a lock, which is enough for another process to create the table.
+const SET_UP_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 
 flags! {
     /// Which database. The variables of psql fill the gaps.
@@ -125,6 +127,11 @@ impl Settings {
             schema: given.text("schema").map(str::to_owned),
             connect_timeout: connect_timeout?,
         })
+    }
+
+    /// The attempt timeout of the statements that set up a new connection.
+    pub(super) fn set_up_timeout(&self) -> Duration {
+        self.connect_timeout.min(SET_UP_TIMEOUT_MAX)
     }
 
     /// The hosts and the database.
