@@ -121,7 +121,7 @@ fn raise_epoch(own: Epoch) -> Statement {
 
 /// A claim from the line gets the mark of a waiter at once, because those behind it may not read it before its release.
 fn claim(slot: &Slot, by: &Claimant) -> Statement {
-    let is_free = format!("NOT EXISTS (SELECT FROM {TABLE} r WHERE {IS_ROW})");
+    let is_held = format!("EXISTS (SELECT FROM {TABLE} r WHERE {IS_ROW})");
     let row = if by.from_line { "VALUES ($3, $6::jsonb || '{\"wanted\": true}')" } else { "VALUES ($3, $6::jsonb)" };
     let mut values = claim_values(slot, by);
     let in_line = if by.yields_to_line() {
@@ -130,39 +130,39 @@ fn claim(slot: &Slot, by: &Claimant) -> Statement {
     } else {
         "false".to_owned()
     };
-    claim_rows(slot_job(slot), row, [&is_free, &in_line], values)
+    claim_rows(slot_job(slot), row, [&is_held, &in_line], values)
 }
 
 /// They all get the same token.
 fn claim_shards(name: &LockName, by: &Claimant, records: String) -> Statement {
     let rows = "SELECT $3 || (record ->> 'index'), record FROM jsonb_array_elements($6::jsonb) record";
-    claim_rows(job_prefix(name), rows, ["true", "false"], vec![records, by.session.to_string(), by.epoch.0.to_string()])
+    claim_rows(job_prefix(name), rows, ["false"; 2], vec![records, by.session.to_string(), by.epoch.0.to_string()])
 }
 
 /// The token is the next version of the server row. That row stays locked until the commit, so claims have an order.
 /// No indexed column of it changes. The answer is `false` if there is no such row, and `true` if the session has none.
-/// It is the uid of that row if the update should have changed it and has not. It is a number if a row is `in_line`.
-fn claim_rows(job: String, jobs_and_records: &str, [condition, in_line]: [&str; 2], values: Vec<String>) -> Statement {
+/// It is the uid of that row if the update should have changed it and has not. It is a number if a row is `in_line`,
+/// and missing if the slot `is_held`.
+fn claim_rows(job: String, jobs_and_records: &str, [is_held, in_line]: [&str; 2], values: Vec<String>) -> Statement {
     let is_counter = format!("{IN_ELECTION} AND r.job = '{SERVER_JOB}'");
-    let may_count = format!(
-        "{is_counter} AND {IS_SERVER} AND EXISTS (SELECT FROM session) AND NOT EXISTS (SELECT FROM line) AND {condition}"
-    );
+    // The server sets up each scan for each claim, so no condition appears twice.
     let queries = format!(
-        "session AS (SELECT FROM {TABLE} r
-           WHERE r.namespace = $1 AND r.election = left($2, -length('{LOCKS}')) || '{SESSIONS}' AND r.job = '/' || $7),
-         line AS (SELECT FROM {TABLE} r WHERE {IN_ELECTION} AND {in_line} LIMIT 1),
+        "obstacle AS (SELECT CASE
+           WHEN NOT EXISTS (SELECT FROM {TABLE} r
+             WHERE r.namespace = $1 AND r.election = left($2, -length('{LOCKS}')) || '{SESSIONS}' AND r.job = '/' || $7)
+             THEN 'true'::json
+           WHEN EXISTS (SELECT FROM {TABLE} r WHERE {IN_ELECTION} AND {in_line}) THEN '1'
+           WHEN {is_held} THEN 'null' END AS row),
          counter AS (UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE} FROM s
-           WHERE {may_count} RETURNING r.version, s.timeline, s.started),
+           WHERE {is_counter} AND {IS_SERVER} AND (SELECT row IS NULL FROM obstacle) RETURNING r.version, s.timeline, s.started),
          claimed AS (INSERT INTO {TABLE} AS r ({COLUMNS})
            SELECT $1, $2, c.job, gen_random_uuid(), s.timeline, s.started, s.version, c.record, $7, $8::bigint, s.version
            FROM counter s, ({jobs_and_records}) c (job, record) {IF_MISSING} {RETURNING})"
     );
     let found = format!(
-        "SELECT row FROM claimed UNION ALL SELECT to_json(has_counter)
-         FROM (SELECT EXISTS (SELECT FROM {TABLE} r WHERE {is_counter})) it (has_counter)
-         WHERE NOT has_counter OR NOT EXISTS (SELECT FROM session)
-         UNION ALL SELECT to_json(r.uid::text) FROM {TABLE} r, s WHERE {may_count} AND NOT EXISTS (SELECT FROM counter)
-         UNION ALL SELECT to_json(1) FROM line, session"
+        "SELECT row FROM claimed UNION ALL
+         SELECT coalesce((SELECT coalesce(obstacle.row, to_json(r.uid::text)) FROM {TABLE} r WHERE {is_counter}), 'false')
+         FROM obstacle WHERE NOT EXISTS (SELECT FROM counter)"
     );
     Statement::new(LOCKS, job, &found, values).after(&queries)
 }
