@@ -1,12 +1,14 @@
 //! Authentication: passwords, tokens that etcd has forgotten, and permissions.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bellwether::election::etcd::{Alarms, Body, Call, CallErrorKind, EtcdEvent, WatchTarget};
 use bellwether::stores::etcd::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};
+use support::{Direction, Flow, Proxy};
 
 use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, metric, plain};
 use crate::status_refuser::StatusRefuser;
@@ -109,6 +111,24 @@ async fn a_token_that_etcd_forgot_is_renewed_once_for_all_calls() -> Result<()> 
     adapter.lock().await?;
     server.change_password(USER, PASSWORD).await?;
     let count = authentications(&server, async || twenty_calls_at_once(&mut adapter).await);
+    assert_eq!(count.await?, 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_login_outlives_the_calls_that_give_up_on_it() -> Result<()> {
+    let server = server().await?;
+    let proxy = Proxy::start(server.client_address(0).parse()?)?;
+    proxy.set(Direction::ToClient, Flow::Silent);
+    let endpoints = vec![format!("http://{}", proxy.address())];
+    let mut adapter = Adapter::new(&EtcdConfig { endpoints, ..config(&server, PASSWORD) }, ME)?;
+    let count = authentications(&server, async || {
+        for _ in 0..2 {
+            ensure!(adapter.try_call_at(0, Duration::from_millis(250), Call::Confirm).await?.is_err());
+        }
+        proxy.heal();
+        adapter.lock().await.map(drop)
+    });
     assert_eq!(count.await?, 1);
     Ok(())
 }

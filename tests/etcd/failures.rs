@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use bellwether::election::etcd::{Call, CallErrorKind, EtcdEvent, WatchTarget};
-use bellwether::ids::StreamId;
 use support::etcd::{EtcdCluster, EtcdOptions};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -101,7 +100,7 @@ async fn a_connection_without_answers_is_closed_after_one_timeout() -> Result<()
     let mut adapter = Adapter::new(&plain(vec![swallower.url.clone()]), ME)?;
     adapter.lock().await?;
     swallower.silence.send_replace(true);
-    let result = adapter.try_call_at(0, Duration::from_millis(200), Call::Confirm).await?;
+    let result = adapter.try_call_at(0, Duration::from_secs(1), Call::Confirm).await?;
     ensure!(result.is_err_and(|error| error.kind == CallErrorKind::Timeout));
     let asked = Instant::now();
     adapter.lock().await?;
@@ -110,7 +109,7 @@ async fn a_connection_without_answers_is_closed_after_one_timeout() -> Result<()
 }
 
 #[tokio::test]
-async fn a_connection_is_closed_after_a_stream_on_it_timed_out() -> Result<()> {
+async fn a_silent_stream_ends_when_a_spare_connection_gets_a_response() -> Result<()> {
     let server = server().await?;
     let swallower = SilencingProxy::before(server.client_address(0)).await?;
     let mut adapter = Adapter::new(&plain(vec![swallower.url.clone()]), ME)?;
@@ -119,8 +118,8 @@ async fn a_connection_is_closed_after_a_stream_on_it_timed_out() -> Result<()> {
     adapter.renewal(1).await?;
     swallower.silence.send_replace(true);
     adapter.keep_alive(1, LEASE);
-    adapter.silence(Duration::from_millis(100)).await?;
-    adapter.etcd.close_stream(StreamId(1));
+    assert_eq!(adapter.stream_end(1).await?.kind, CallErrorKind::Timeout);
+    assert_eq!(adapter.connections, 2, "the spare connection is reported before it is used");
     let asked = Instant::now();
     adapter.keep_alive(2, LEASE);
     assert_eq!(adapter.renewal(2).await?.1, 30);
@@ -158,7 +157,7 @@ async fn requests_beyond_the_limit_are_refused() -> Result<()> {
     let (_listener, silent) = black_hole().await?;
     let mut adapter = Adapter::new(&plain(vec![silent]), ME)?;
     for _ in 0..257 {
-        adapter.send(0, Duration::from_millis(500), Call::Confirm);
+        adapter.send(0, Duration::from_millis(250), Call::Confirm);
     }
     let mut kinds = Vec::new();
     for _ in 0..257 {

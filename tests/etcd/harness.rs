@@ -20,7 +20,7 @@ use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// The adapter notices a silent connection by a ping: it is sent after 6 s, and its answer awaited for 2 s. What takes
+/// The adapter notices a silent watch by a ping: it is sent after 6 s, and its answer awaited for 2 s. What takes
 /// less time than that needed no ping.
 pub const UNTIL_PING: Duration = Duration::from_secs(6);
 /// The timeout of calls that are expected to be answered.
@@ -54,6 +54,8 @@ pub fn record() -> CandidateRecord {
 /// The adapter, and counters for ids.
 pub struct Adapter {
     pub etcd: Etcd,
+    /// How many connections it has reported.
+    pub connections: usize,
     next_id: u64,
     /// Events that arrived while an answer was awaited, in order. A watch may report a write before the write is
     /// answered.
@@ -74,7 +76,7 @@ impl Adapter {
         let _installed_already = rustls::crypto::ring::default_provider().install_default();
         let timings = Timings::new(TimingsRequest::default()).map_err(|faults| anyhow::anyhow!("{faults:?}"))?;
         let etcd = Etcd::new(config, &lock_key(), &Identity::new(identity), &timings)?;
-        Ok(Self { etcd, next_id: 0, earlier: VecDeque::new() })
+        Ok(Self { etcd, connections: 0, next_id: 0, earlier: VecDeque::new() })
     }
 
     pub fn send(&mut self, endpoint: usize, timeout: Duration, call: Call) -> OpId {
@@ -95,10 +97,10 @@ impl Adapter {
     async fn arrival(&mut self) -> Result<EtcdEvent> {
         loop {
             let event = tokio::time::timeout(PATIENCE, self.etcd.next_event()).await.context("no event in time")??;
-            // Each new connection is reported, but no test here needs that.
             if !matches!(event, EtcdEvent::Connected(_)) {
                 return Ok(event);
             }
+            self.connections += 1;
         }
     }
 
@@ -227,13 +229,22 @@ impl Adapter {
 }
 
 /// How often etcd has counted this gRPC method in this metric, e.g. `grpc_server_started_total`.
-pub async fn metric(server: &EtcdServer, name: &str, method: &str) -> Result<u64> {
+pub async fn metric(server: &EtcdCluster, name: &str, method: &str) -> Result<u64> {
+    sum(&metrics(server).await?, name, &format!("grpc_method=\"{method}\""))
+}
+
+/// The first member's page of metrics.
+pub async fn metrics(server: &EtcdCluster) -> Result<String> {
     let mut connection = TcpStream::connect(server.client_address(0)).await?;
     connection.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
     let mut text = String::new();
     connection.read_to_string(&mut text).await?;
-    let method = format!("grpc_method=\"{method}\"");
-    let counts = text.lines().filter(|line| line.starts_with(name) && line.contains(&method));
+    Ok(text)
+}
+
+/// The sum of the counters with this name and label.
+pub fn sum(text: &str, name: &str, label: &str) -> Result<u64> {
+    let counts = text.lines().filter(|line| line.starts_with(name) && line.contains(label));
     counts
         .map(|line| line.rsplit(' ').next().unwrap_or_default().parse::<u64>().context("the count is not a number"))
         .sum()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bellwether::election::etcd::CallErrorKind;
+use bellwether::election::etcd::{CallErrorKind, WatchTarget};
 use bellwether::ids::{LeaseId, StreamId};
 use support::Wait;
 use tokio::time::Instant;
@@ -50,18 +50,22 @@ async fn a_killed_server_ends_the_stream_without_a_ping_and_only_once() -> Resul
     adapter.silence(QUIET).await
 }
 
+/// The end of the stream would leave a leader only the reconnect window.
 #[tokio::test]
-async fn a_frozen_server_ends_the_stream_after_an_unanswered_ping() -> Result<()> {
+async fn an_overdue_ping_ends_a_watch_but_not_a_keep_alive_stream() -> Result<()> {
     let server = server().await?;
     let mut adapter = Adapter::of(&server)?;
     adapter.grant(LEASE, TTL).await?;
     adapter.keep_alive(1, LEASE);
     adapter.renewal(1).await?;
+    adapter.watch(1, WatchTarget::Lock, 1);
+    adapter.watch_created(1).await?;
     server.freeze()?;
     adapter.keep_alive(1, LEASE);
-    adapter.silence(Duration::from_secs(1)).await?;
-    let error = adapter.stream_end(1).await?;
-    assert_eq!((error.kind, error.message.as_str()), (CallErrorKind::Unavailable, "connection closed"));
+    assert_eq!(adapter.watch_end(1).await?.message, "no answer to a ping in time");
+    adapter.silence(QUIET).await?;
+    server.thaw()?;
+    assert_eq!(adapter.renewal(1).await?.1, 30);
     Ok(())
 }
 

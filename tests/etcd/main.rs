@@ -2,9 +2,13 @@
 
 mod auth;
 mod calls;
+mod delays;
 mod failures;
 mod harness;
 mod keep_alive;
+mod one_name;
+mod program;
+mod restarts;
 mod resume;
 mod rotation;
 mod snapshot;

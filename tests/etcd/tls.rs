@@ -118,7 +118,9 @@ async fn a_tls_handshake_without_an_answer_times_out() -> Result<()> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let mut config = config(&server, false);
     config.endpoints = vec![format!("https://{}", listener.local_addr()?)];
-    let error = failure(&config).await?;
+    let result =
+        Adapter::new(&config, ME)?.try_call_at(0, std::time::Duration::from_millis(250), Call::Confirm).await?;
+    let error = result.expect_err("nobody responds");
     assert_eq!(error.kind, CallErrorKind::Unavailable, "{}", error.message);
     assert_eq!(error.message, "no answer to the TLS handshake in time");
     Ok(())

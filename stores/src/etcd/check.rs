@@ -1,18 +1,17 @@
 //! Tests a set-up with etcd, and changes no key.
 
-use std::sync::Arc;
-
 use etcd_client::{GetOptions, Txn, TxnOp};
 use futures_util::FutureExt as _;
 use futures_util::future::{join_all, select_ok};
 use hyper::Uri;
 
 use super::calls::observe;
-use super::credentials::Credentials;
-use super::endpoint::{CONNECT_TIMEOUT_MAX, Endpoint, Session};
-use super::error::{EtcdError, from_client_error, store_error};
+use super::cluster::Cluster;
+use super::endpoint::Endpoint;
+use super::error::{from_client_error, is_no_leader, store_error};
 use super::keys::ElectionKeys;
 use super::probe::probe;
+use super::session::Session;
 use super::version::known_problem;
 use super::{EtcdConfig, advice};
 use crate::contract::{CheckRequest, Findings, Topic, Verdict};
@@ -24,16 +23,12 @@ use crate::lock_key::LockKeyName;
 
 const ENDPOINTS: &str = "--etcd-endpoints";
 
-fn endpoints(config: &EtcdConfig) -> Result<Vec<Arc<Endpoint>>, EtcdError> {
-    Endpoint::all(config, &Credentials::read(config)?, CONNECT_TIMEOUT_MAX, None)
-}
-
-pub(super) async fn servers(config: &EtcdConfig, key: &LockKeyName, request: &CheckRequest) -> Findings {
+pub(super) async fn servers(cluster: &Cluster, key: &LockKeyName, request: &CheckRequest) -> Findings {
     let mut found = Findings::default();
-    let Some(endpoints) = found.require(Topic::Settings, endpoints(config)) else { return found };
+    let Some(endpoints) = found.require(Topic::Settings, cluster.endpoints()) else { return found };
     let tries = endpoints.iter().map(|endpoint| async move {
         let mut found = Findings::default();
-        let cluster = try_member(endpoint, config, key, request, &mut found).await;
+        let cluster = try_member(endpoint, &cluster.config, key, request, &mut found).await;
         ((endpoint.url().to_owned(), found), cluster.map(|cluster| (endpoint.url(), cluster)))
     });
     let (members, clusters): (Vec<_>, Vec<_>) = join_all(tries).await.into_iter().unzip();
@@ -59,7 +54,8 @@ async fn try_member(
 ) -> Option<ClusterId> {
     let url: Uri = found.require(Topic::Settings, endpoint.url().parse())?;
     found.resolve(Topic::Dns, ENDPOINTS, (url.host().unwrap_or_default(), 0), request.timeout).await?;
-    let probed = endpoint.call(request.timeout, |session| async move { probe(endpoint, &session).await }).await;
+    let probed =
+        endpoint.call_within(request.timeout, request.timeout, |session| async move { probe(&session).await }).await;
     let probed = probed.map_err(|error| add_failure(&error, config, found)).ok()?;
     // Unlike the status, a read needs the other members and a login. The permissions are tested later.
     let get = |session: Session| async move {
@@ -68,7 +64,7 @@ async fn try_member(
             read => read.map(drop),
         }
     };
-    let read = || endpoint.call(request.timeout, get);
+    let read = || endpoint.call_within(request.timeout, request.timeout, get);
     read().await.map_err(|error| add_failure(&error, config, found)).ok()?;
     found.pass_connection(config.tls.is_some());
     if let Some(auth) = &config.auth {
@@ -83,7 +79,7 @@ async fn try_member(
     Some(probed.header.cluster)
 }
 
-fn add_failure(CallError { kind, message }: &CallError, config: &EtcdConfig, found: &mut Findings) {
+fn add_failure(error @ CallError { kind, message }: &CallError, config: &EtcdConfig, found: &mut Findings) {
     match kind {
         CallErrorKind::Tls => found.fail(Topic::Tls, message),
         CallErrorKind::Unauthenticated | CallErrorKind::PermissionDenied => {
@@ -94,7 +90,7 @@ fn add_failure(CallError { kind, message }: &CallError, config: &EtcdConfig, fou
         CallErrorKind::Unsupported(_) => found.fail(Topic::Version, message),
         CallErrorKind::NoSpace => found.fail(Topic::Alarms, advice::NO_SPACE),
         CallErrorKind::Corrupt => found.fail(Topic::Alarms, advice::CORRUPT),
-        CallErrorKind::Unavailable if message.contains("no leader") => {
+        CallErrorKind::Unavailable if is_no_leader(error) => {
             found.fail(Topic::Connection, format!("{message}; most of etcd's members must run and reach each other"));
         }
         CallErrorKind::Unavailable
@@ -117,24 +113,19 @@ fn add_state(version: &str, alarms: Alarms, found: &mut Findings) {
     }
 }
 
-pub(super) async fn access(config: &EtcdConfig, key: &LockKeyName, request: &CheckRequest) -> Findings {
+pub(super) async fn access(cluster: &Cluster, key: &LockKeyName, request: &CheckRequest) -> Findings {
     let mut found = Findings::default();
-    try_access(config, key, request, &mut found).await;
+    try_access(cluster, key, request, &mut found).await;
     found
 }
 
-async fn try_access(
-    config: &EtcdConfig,
-    key: &LockKeyName,
-    request: &CheckRequest,
-    found: &mut Findings,
-) -> Option<()> {
-    let endpoints = found.require(Topic::Settings, endpoints(config))?;
+async fn try_access(cluster: &Cluster, key: &LockKeyName, request: &CheckRequest, found: &mut Findings) -> Option<()> {
+    let endpoints = found.require(Topic::Settings, cluster.endpoints())?;
     let (keys, lock) = (&ElectionKeys::new(key, &request.identity), key.as_str());
     let read = |session: Session| async move { observe(session.client().await?, keys, None).await };
     let reads = endpoints.iter().map(|endpoint| {
         async move {
-            match endpoint.call(request.timeout, read).await {
+            match endpoint.call_within(request.timeout, request.timeout, read).await {
                 // A refusal is the response of the whole cluster, and a member that is down must not hide it.
                 Err(error) if error.kind != CallErrorKind::PermissionDenied => Err(store_error(&error, lock)),
                 observed => Ok((endpoint, observed)),
@@ -186,7 +177,7 @@ async fn dry_run(endpoint: &Endpoint, operation: &TxnOp, request: &CheckRequest)
         let txn = Txn::new().or_else([operation.clone()]);
         session.client().await?.txn(txn).await.map(drop).map_err(|error| from_client_error(&error))
     };
-    endpoint.call(request.timeout, send).await
+    endpoint.call_within(request.timeout, request.timeout, send).await
 }
 
 /// Each key that a candidate writes, with the weight and the effect of a missing permission.

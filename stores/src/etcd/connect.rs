@@ -2,31 +2,30 @@
 //! would lack its cause. A server that refuses a client certificate does so after the handshake, by closing the
 //! connection. The user must then learn that the server asked for a certificate, and only the handshake shows that.
 
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioIo;
+use hyper::http::uri::InvalidUri;
+use hyper::{Method, StatusCode, Uri};
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::ServerName;
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::mpsc;
 use tokio_rustls::TlsConnector;
-use tonic::codegen::http::Uri;
-use tower::Service;
 
+use super::EtcdConfig;
 use super::coalescing_stream::CoalescingStream;
-use super::error::{ConnectFailure, call_error, from_transport_error};
-use super::task_report::{TaskReport, report};
-use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent};
-use crate::ids::EndpointId;
+use super::credentials::TlsSetup;
+use super::error::{EtcdError, call_error, from_transport_error};
+use crate::election::etcd::{CallError, CallErrorKind};
+use crate::{http_client, resolver};
+
+/// The limit for the pages `/version` and `/health`. They are smaller than this in all versions of etcd.
+const PAGE_BYTES_MAX: usize = 4 * 1024;
 
 /// The protocol of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,23 +52,19 @@ pub(super) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
 /// The TLS settings for one endpoint.
-#[derive(Clone)]
-pub(super) struct Tls {
+struct Tls {
     /// Everything except the client certificate.
-    pub(super) config: Arc<ClientConfig>,
+    config: Arc<ClientConfig>,
     /// The client certificate, if there is one.
-    pub(super) client: Option<Arc<CertifiedKey>>,
+    client: Option<Arc<CertifiedKey>>,
     /// The name to check the server's certificate against.
-    pub(super) server_name: ServerName<'static>,
+    server_name: ServerName<'static>,
 }
 
-/// What is known about a connection: whether data has arrived, and the likely cause if it ends before that.
+/// The likely cause if a connection ends before its first response.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionDiagnostics {
-    heard: AtomicU64,
     likely_cause: Mutex<Option<LikelyCause>>,
-    /// Whether a probe has shown that the server can hold locks.
-    can_hold_locks: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,23 +75,8 @@ enum LikelyCause {
 }
 
 impl ConnectionDiagnostics {
-    /// Notes that data has arrived.
-    pub(super) fn note_data(&self) {
-        self.heard.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn note_response(&self) {
         self.set_likely_cause(None);
-    }
-
-    /// How many times data has arrived.
-    pub(super) fn count(&self) -> u64 {
-        self.heard.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn note_can_hold_locks(&self) {
-        self.can_hold_locks.store(true, Ordering::Relaxed);
-    }
-
-    pub(super) fn can_hold_locks(&self) -> bool {
-        self.can_hold_locks.load(Ordering::Relaxed)
     }
 
     fn set_likely_cause(&self, likely_cause: Option<LikelyCause>) {
@@ -134,74 +114,92 @@ impl LikelyCause {
     }
 }
 
-/// Connects to one endpoint, whenever tonic requests it.
-#[derive(Clone)]
-pub(super) struct EtcdConnector {
-    tcp: HttpConnector,
+/// How to connect to one endpoint.
+pub(super) struct Dialler {
+    pub(super) origin: Uri,
+    /// How long a ping may stay without a response before its connection is closed.
+    pub(super) silence_limit: Duration,
+    host: String,
+    port: u16,
     tls: Option<Tls>,
-    timeout: Duration,
-    diagnostics: Arc<ConnectionDiagnostics>,
-    listener: Option<ConnectionListener>,
+    last_peer: Mutex<Option<SocketAddr>>,
 }
 
-/// The receiver of a report about each new connection to an endpoint.
-#[derive(Clone)]
-pub(super) struct ConnectionListener {
-    pub(super) endpoint: EndpointId,
-    pub(super) reports: mpsc::Sender<TaskReport>,
-}
-
-impl EtcdConnector {
-    /// TCP and TLS may take `timeout` each. `diagnostics` collects what is learnt about each connection.
+impl Dialler {
     pub(super) fn new(
-        tls: Option<Tls>,
-        timeout: Duration,
-        diagnostics: Arc<ConnectionDiagnostics>,
-        listener: Option<ConnectionListener>,
-    ) -> Self {
-        let mut tcp = HttpConnector::new();
-        tcp.set_nodelay(true);
-        // The timeout is divided among the addresses of a name, so that an address without an answer does not use up
-        // all of it.
-        tcp.set_connect_timeout(Some(timeout));
-        Self { tcp, tls, timeout, diagnostics, listener }
+        url: &str,
+        config: &EtcdConfig,
+        setup: Option<TlsSetup>,
+        silence_limit: Duration,
+    ) -> Result<Self, EtcdError> {
+        let wrong = |reason: &str| EtcdError::Endpoint { endpoint: url.to_owned(), reason: reason.to_owned() };
+        let origin: Uri = url.parse().map_err(|error: InvalidUri| wrong(&error.to_string()))?;
+        let host = origin.host().ok_or_else(|| wrong("it has no host"))?.to_owned();
+        let port = origin.port_u16().unwrap_or(if origin.scheme_str() == Some("https") { 443 } else { 80 });
+        let tls = match setup {
+            Some(TlsSetup { config: rustls, client }) => {
+                let configured = config.tls.as_ref().and_then(|tls| tls.server_name.as_deref());
+                let server_name = ServerName::try_from(configured.unwrap_or(host.trim_matches(['[', ']'])).to_owned())
+                    .map_err(|error| wrong(&error.to_string()))?;
+                Some(Tls { config: rustls, client, server_name })
+            }
+            None => None,
+        };
+        Ok(Self { origin, silence_limit, host, port, tls, last_peer: Mutex::default() })
     }
 
-    /// Makes a connection for gRPC, and reports it before any data can arrive over it.
-    async fn connect(self, uri: Uri) -> Result<TokioIo<Box<dyn ByteStream>>, ConnectFailure> {
-        self.diagnostics.can_hold_locks.store(false, Ordering::Relaxed);
-        let listener = self.listener.clone();
-        let stream = self.dial(uri, Protocol::Http2).await?;
-        if let Some(ConnectionListener { endpoint, reports }) = listener {
-            report(&reports, EtcdEvent::Connected(endpoint)).await;
-        }
-        Ok(TokioIo::new(stream))
+    pub(super) const fn has_tls(&self) -> bool {
+        self.tls.is_some()
     }
 
-    pub(super) async fn dial(mut self, uri: Uri, protocol: Protocol) -> Result<Box<dyn ByteStream>, ConnectFailure> {
-        self.diagnostics.set_likely_cause(None);
-        // Without this timeout, tonic would wait for ever for a name server that does not answer.
-        let tcp = tokio::time::timeout(self.timeout * 2, self.tcp.call(uri))
-            .await
-            .map_err(|_elapsed| failure("the name of the endpoint was not resolved in time"))?
-            .map_err(|error| ConnectFailure(from_transport_error(&error)))?
-            .into_inner();
-        let Some(tls) = self.tls else {
-            self.diagnostics.set_likely_cause(Some(LikelyCause::ServerExpectsTls));
+    /// A name can stand for several members, and there is a reason why the last one is being left.
+    pub(super) async fn connect_to_next_address(&self) -> Result<resolver::Stream, CallError> {
+        let last_peer = || self.last_peer.lock().unwrap_or_else(PoisonError::into_inner);
+        let after = *last_peer();
+        let tcp =
+            resolver::connect(&self.host, self.port, after).await.map_err(|error| from_transport_error(&error))?;
+        *last_peer() = Some(tcp.peer());
+        Ok(tcp)
+    }
+
+    /// The error for a connection that takes too long. It has a `peer` once TCP has connected.
+    pub(super) fn unfinished_step(&self, peer: Option<SocketAddr>) -> CallError {
+        failure(match peer {
+            Some(_) => "no answer to the TLS handshake in time",
+            None if resolver::is_resolving(&self.host) => "the name of the endpoint was not resolved in time",
+            None => "connection timed out",
+        })
+    }
+
+    /// Reads one page over a connection of its own: without TLS, the connection for gRPC can serve nothing else.
+    pub(super) async fn page(&self, peer: SocketAddr, path: &str) -> Option<(StatusCode, Vec<u8>)> {
+        let tcp = resolver::connect(&peer.ip().to_string(), peer.port(), None).await.ok()?;
+        let stream = self.start(tcp, Protocol::Http1, &ConnectionDiagnostics::default()).await.ok()?;
+        let request = http_client::request(Method::GET, &format!("{}:{}", self.host, self.port), path).ok()?;
+        let response = http_client::exchange(stream, request, PAGE_BYTES_MAX).await.ok()?;
+        response.is_complete.then_some((response.status, response.body))
+    }
+
+    /// Makes the TLS handshake, if the endpoint has TLS.
+    pub(super) async fn start(
+        &self,
+        tcp: resolver::Stream,
+        protocol: Protocol,
+        diagnostics: &ConnectionDiagnostics,
+    ) -> Result<Box<dyn ByteStream>, CallError> {
+        let Some(tls) = &self.tls else {
+            diagnostics.set_likely_cause(Some(LikelyCause::ServerExpectsTls));
             return Ok(Box::new(CoalescingStream::new(tcp)));
         };
         let certificate_requested = Arc::new(AtomicBool::new(false));
         let has_certificate = tls.client.is_some();
-        let handshake =
-            TlsConnector::from(tls.handshake_config(protocol, &certificate_requested)).connect(tls.server_name, tcp);
-        let stream = tokio::time::timeout(self.timeout, handshake)
-            .await
-            .map_err(|_elapsed| failure("no answer to the TLS handshake in time"))?
-            .map_err(|error| handshake_failure(&error))?;
+        let handshake = TlsConnector::from(tls.handshake_config(protocol, &certificate_requested))
+            .connect(tls.server_name.clone(), tcp);
+        let stream = handshake.await.map_err(|error| handshake_failure(&error))?;
         if protocol == Protocol::Http2 && stream.get_ref().1.alpn_protocol() != Some(protocol.alpn()) {
             return Err(failure("the server does not offer HTTP/2: is this etcd's client port?"));
         }
-        self.diagnostics.set_likely_cause(match (certificate_requested.load(Ordering::Relaxed), has_certificate) {
+        diagnostics.set_likely_cause(match (certificate_requested.load(Ordering::Relaxed), has_certificate) {
             (false, _) => None,
             (true, false) => Some(LikelyCause::CertificateMissing),
             (true, true) => Some(LikelyCause::CertificateRejected),
@@ -211,16 +209,16 @@ impl EtcdConnector {
 }
 
 /// The error of a TLS handshake. A server that does not understand the handshake closes the connection.
-fn handshake_failure(error: &io::Error) -> ConnectFailure {
+fn handshake_failure(error: &io::Error) -> CallError {
     let error = from_transport_error(error);
     if error.kind == CallErrorKind::Tls {
-        return ConnectFailure(error);
+        return error;
     }
     failure(&format!("{} in the TLS handshake; does the server speak TLS here?", error.message))
 }
 
-fn failure(message: &str) -> ConnectFailure {
-    ConnectFailure(call_error(CallErrorKind::Unavailable, message))
+fn failure(message: &str) -> CallError {
+    call_error(CallErrorKind::Unavailable, message)
 }
 
 impl Tls {
@@ -252,19 +250,5 @@ impl ResolvesClientCert for CertificateRequestDetector {
     /// sends an empty list.
     fn has_certs(&self) -> bool {
         true
-    }
-}
-
-impl Service<Uri> for EtcdConnector {
-    type Response = TokioIo<Box<dyn ByteStream>>;
-    type Error = ConnectFailure;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Self::Error>> + Send>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.tcp.poll_ready(context).map_err(|error| ConnectFailure(from_transport_error(&error)))
-    }
-
-    fn call(&mut self, uri: Uri) -> Self::Future {
-        Box::pin(self.clone().connect(uri))
     }
 }

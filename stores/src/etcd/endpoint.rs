@@ -1,157 +1,42 @@
-//! One endpoint: its connection, which is made when it is needed, and its authentication token. All calls share them.
+//! The calls to one endpoint. They share its connection and its login, which both outlive a call that gives up.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use etcd_client::Client;
-use futures_util::future::{BoxFuture, Shared};
-use futures_util::{FutureExt as _, TryFutureExt as _};
-use hyper::{Method, StatusCode};
-use rustls::pki_types::ServerName;
-use tokio::sync::mpsc;
-use tonic::body::Body;
-use tonic::codegen::http::uri::InvalidUri;
-use tonic::codegen::http::{HeaderValue, Request, Response, Uri};
-use tonic::transport::{Channel, Endpoint as TonicEndpoint};
-use tower::util::BoxCloneSyncService;
-use tower::{BoxError, ServiceExt as _};
+use bellwether_core::response_time::{ResponseTime, response_limit};
+use tokio::time::{sleep, timeout};
 
-use super::connect::{ConnectionDiagnostics, ConnectionListener, EtcdConnector, Protocol, Tls};
-use super::credentials::{Credentials, TlsSetup, current_password};
-use super::error::{EtcdError, call_error, from_client_error, is_auth_disabled};
-use super::task_report::TaskReport;
-use super::{AuthConfig, EtcdConfig};
+use super::channel::Channel;
+use super::error::{call_error, login_pending, no_response};
+use super::login::Login;
+use super::second_tries::{SecondTries, is_out_of_order};
+use super::session::Session;
 use crate::election::etcd::{CallError, CallErrorKind};
-use crate::http_client;
-use crate::ids::EndpointId;
-use crate::input::HumanDuration;
+use crate::patience::Patience;
 
-/// How long a connection may take at most, and then again its TLS handshake. By then the call has been sent to another
-/// endpoint too.
-pub(super) const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(1);
+/// The longest call opens the session of named locks: it connects, logs in and needs four round trips. The limit for a
+/// whole call matters only if a response stops halfway.
+const STEPS_MAX: u32 = 6;
 
-/// How often HTTP/2 pings are sent. They end a connection if the server hangs or is gone. etcd drops clients that ping
-/// more often than every 5 s.
-const PING_INTERVAL: Duration = Duration::from_secs(6);
-
-/// How long a ping may stay unanswered.
-const PING_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// An authentication that takes longer than this is started again. etcd needs 85 ms for bcrypt.
-const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The limit for the pages `/version` and `/health`. They are smaller than this in all versions of etcd.
-const PAGE_BYTES_MAX: usize = 4 * 1024;
-
-/// One endpoint with one generation of credentials.
+/// One endpoint with one generation of certificates.
 pub(super) struct Endpoint {
     url: String,
-    dialler: Dialler,
-    auth: Option<AuthConfig>,
-    state: Mutex<ConnectionState>,
+    channel: Arc<Channel>,
+    login: Option<Arc<Login>>,
+    second_tries: Arc<SecondTries>,
     was_asked_for_version: AtomicBool,
 }
 
-/// How to make a connection.
-struct Dialler {
-    dial: TonicEndpoint,
-    address: Uri,
-    tls: Option<Tls>,
-    connect_timeout: Duration,
-    listener: Option<ConnectionListener>,
-}
-
-/// The connection and the authentication are replaced, never changed. A call that uses an older one continues with it.
-#[derive(Default)]
-struct ConnectionState {
-    connection: Option<EndpointConnection>,
-    authentication: Option<Authentication>,
-    next_number: u64,
-}
-
-#[derive(Clone)]
-struct EndpointConnection {
-    number: u64,
-    channel: Channel,
-    diagnostics: Arc<ConnectionDiagnostics>,
-}
-
-/// A token, or the attempt to get one. All calls that need a token wait for the same attempt. If the first of them
-/// gives up, the attempt continues for the others. The result is `None` if authentication is switched off on the
-/// server.
-type TokenAttempt = Shared<BoxFuture<'static, Result<Option<HeaderValue>, CallError>>>;
-
-struct Authentication {
-    number: u64,
-    attempt: TokenAttempt,
-}
-
-/// A connection with a token, for one call, one stream or one watch.
-#[derive(Clone)]
-pub(super) struct Session {
-    connection: EndpointConnection,
-    token: Option<HeaderValue>,
-    /// The number of the authentication that the token is from.
-    authentication: Option<u64>,
-}
-
-/// The state of a connection at one moment, to find out later whether it has been silent since.
-pub(super) struct ConnectionActivity {
-    number: u64,
-    heard: u64,
-}
-
 impl Endpoint {
-    /// Creates one for each configured endpoint, in the same order.
-    pub(super) fn all(
-        config: &EtcdConfig,
-        credentials: &Credentials,
-        connect_timeout: Duration,
-        reports: Option<&mpsc::Sender<TaskReport>>,
-    ) -> Result<Vec<Arc<Self>>, EtcdError> {
-        let tls = credentials.tls()?;
-        let endpoint = |(place, url): (usize, &String)| {
-            let listener = reports.map(|to| ConnectionListener { endpoint: EndpointId(place), reports: to.clone() });
-            Self::new(url, config, tls.clone(), connect_timeout, listener).map(Arc::new)
-        };
-        config.endpoints.iter().enumerate().map(endpoint).collect()
-    }
-
-    fn new(
-        url: &str,
-        config: &EtcdConfig,
-        setup: Option<TlsSetup>,
-        connect_timeout: Duration,
-        listener: Option<ConnectionListener>,
-    ) -> Result<Self, EtcdError> {
-        let wrong = |reason: &str| EtcdError::Endpoint { endpoint: url.to_owned(), reason: reason.to_owned() };
-        let origin: Uri = url.parse().map_err(|error: InvalidUri| wrong(&error.to_string()))?;
-        let tls = match setup {
-            Some(TlsSetup { config: rustls, client }) => {
-                let host = origin.host().unwrap_or_default();
-                let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-                let configured = config.tls.as_ref().and_then(|tls| tls.server_name.as_deref());
-                let server_name = ServerName::try_from(configured.unwrap_or(host).to_owned())
-                    .map_err(|error| wrong(&error.to_string()))?;
-                Some(Tls { config: rustls, client, server_name })
-            }
-            None => None,
-        };
-        let address = without_tls(&origin).ok_or_else(|| wrong("it has no host"))?;
-        let dial = TonicEndpoint::from(address.clone())
-            .origin(origin)
-            .http2_keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(PING_TIMEOUT)
-            .keep_alive_while_idle(false);
-        Ok(Self {
+    pub(super) fn new(url: &str, channel: &Arc<Channel>, all: &[Arc<Channel>], login: Option<Arc<Login>>) -> Self {
+        Self {
             url: url.to_owned(),
-            dialler: Dialler { dial, address, tls, connect_timeout, listener },
-            auth: config.auth.clone(),
-            state: Mutex::default(),
+            channel: Arc::clone(channel),
+            login,
+            second_tries: Arc::new(SecondTries::new(channel, all)),
             was_asked_for_version: AtomicBool::new(false),
-        })
+        }
     }
 
     /// The URL as it is configured.
@@ -159,60 +44,138 @@ impl Endpoint {
         &self.url
     }
 
-    /// A session with a connection and, if authentication is configured, a token. Waits for the token, but not for the
-    /// connection.
-    pub(super) async fn session(&self) -> Result<Session, CallError> {
-        self.session_after(None).await
-    }
-
-    /// Makes one call. The timeout includes the time to connect and to authenticate. If etcd refuses the token, it has
-    /// not applied the call, which is then made once more. That is common: etcd forgets a token that is not used.
+    /// Makes one call, and gives up as [`SecondTries`] decides.
     pub(super) async fn call<T, Answer>(
         &self,
-        timeout: Duration,
+        attempt_timeout: Duration,
         call: impl Fn(Session) -> Answer,
     ) -> Result<T, CallError>
     where
         Answer: Future<Output = Result<T, CallError>>,
     {
-        let before = self.activity();
+        let limit = response_limit(attempt_timeout).saturating_mul(STEPS_MAX);
+        self.run(attempt_timeout, limit, Some(&self.second_tries), call).await
+    }
+
+    /// Makes one call for a caller that tries other endpoints itself. `limit` includes connecting and logging in.
+    pub(super) async fn call_within<T, Answer>(
+        &self,
+        attempt_timeout: Duration,
+        limit: Duration,
+        call: impl Fn(Session) -> Answer,
+    ) -> Result<T, CallError>
+    where
+        Answer: Future<Output = Result<T, CallError>>,
+    {
+        self.run(attempt_timeout, limit, None, call).await
+    }
+
+    /// If etcd refuses the token, it has not applied the call, which is then made once more. That is common: etcd forgets
+    /// a token that is not used.
+    async fn run<T, Answer>(
+        &self,
+        attempt_timeout: Duration,
+        limit: Duration,
+        second_tries: Option<&Arc<SecondTries>>,
+        call: impl Fn(Session) -> Answer,
+    ) -> Result<T, CallError>
+    where
+        Answer: Future<Output = Result<T, CallError>>,
+    {
         let attempts = async {
-            let session = self.session().await?;
-            match call(session.clone()).await.map_err(|error| session.explain(error)) {
-                Err(error) if self.wants_new_token(error.kind) => {
-                    let session = self.renewed_session(&session).await?;
-                    call(session.clone()).await.map_err(|error| session.explain(error))
+            let mut may_repeat = true;
+            loop {
+                let session = Session { second_tries: second_tries.cloned(), ..self.begin_session(attempt_timeout) };
+                let session = Box::pin(self.complete(session)).await?;
+                match session.supervise(call(session.clone())).await {
+                    Err(error) if may_repeat && self.wants_new_token(error.kind) => self.forget_token(&session),
+                    result => return result.map_err(|error| session.connection.on_failure(error)),
                 }
-                result => result,
+                may_repeat = false;
             }
         };
-        tokio::time::timeout(timeout, attempts).await.unwrap_or_else(|_elapsed| {
-            self.drop_connection_if_silent(&before);
-            Err(call_error(CallErrorKind::Timeout, format!("no answer within {}", HumanDuration(timeout))))
-        })
+        let result = timeout(limit, attempts).await;
+        result.unwrap_or_else(|_elapsed| Err(self.explain_timeout(no_response(limit), attempt_timeout)))
     }
 
-    /// A session with a newer token, after the server has refused the token of the session `refused`.
-    pub(super) async fn renewed_session(&self, refused: &Session) -> Result<Session, CallError> {
-        self.session_after(refused.authentication).await
+    /// A session for a stream or a watch.
+    pub(super) async fn session(&self, attempt_timeout: Duration) -> Result<Session, CallError> {
+        Box::pin(self.complete(self.begin_session(attempt_timeout))).await
     }
 
-    async fn session_after(&self, refused: Option<u64>) -> Result<Session, CallError> {
-        let (connection, authentication) = {
-            let mut state = self.state();
-            let connection = state.connect(&self.dialler);
-            let authentication = self.auth.as_ref().map(|auth| state.authenticate(&connection, auth, refused));
-            (connection, authentication)
-        };
-        match authentication {
-            None => Ok(Session { connection, token: None, authentication: None }),
-            Some((number, attempt)) => Ok(Session { connection, token: attempt.await?, authentication: Some(number) }),
+    /// Connects and logs in in the background, for a call that will follow.
+    pub(super) fn prepare(&self, attempt_timeout: Duration) {
+        self.begin_session(attempt_timeout);
+    }
+
+    fn begin_session(&self, attempt_timeout: Duration) -> Session {
+        let (channel, connection) = (Arc::clone(&self.channel), self.channel.connection());
+        let login = self.login.as_ref().map(|login| login.attempt(&channel, &connection, attempt_timeout));
+        Session { channel, connection, token: None, login, attempt_timeout, second_tries: None }
+    }
+
+    /// Waits for the connection and the token.
+    async fn complete(&self, session: Session) -> Result<Session, CallError> {
+        self.wait_for_step(&session, session.connection.connected()).await?;
+        let Some(login) = &session.login else { return Ok(session) };
+        let token = self.wait_for_step(&session, login.token()).await?;
+        Ok(Session { token, ..session })
+    }
+
+    async fn wait_for_step<T>(
+        &self,
+        session: &Session,
+        step: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, CallError> {
+        let (step, attempt_timeout) = (session.supervise(step), session.attempt_timeout);
+        let Some(tries) = &session.second_tries else { return step.await };
+        let second_try = || tries.is_other_better(&session.connection, attempt_timeout);
+        let waited = Patience::default().wait(attempt_timeout, step, second_try).await;
+        waited.map_err(|none| {
+            self.explain_timeout(call_error(CallErrorKind::Timeout, none.to_string()), attempt_timeout)
+        })?
+    }
+
+    /// Names the step that takes so long.
+    fn explain_timeout(&self, error: CallError, attempt_timeout: Duration) -> CallError {
+        let Some(connection) = self.channel.in_use() else { return error };
+        if self.login.as_ref().is_some_and(|it| it.is_pending()) && !is_out_of_order(&connection, attempt_timeout) {
+            return login_pending();
+        }
+        connection.unfinished_step().unwrap_or(error)
+    }
+
+    /// Waits until this endpoint seems to be out of order while another one works.
+    pub(super) async fn overtaken(&self, attempt_timeout: Duration) -> CallError {
+        loop {
+            sleep(attempt_timeout).await;
+            if let Some(connection) = self.channel.in_use()
+                && self.second_tries.is_other_better(&connection, attempt_timeout).await
+            {
+                return self.explain_timeout(no_response(attempt_timeout), attempt_timeout);
+            }
         }
     }
 
-    /// Reads one of the pages that etcd serves over HTTP. `None` if that fails.
-    pub(super) async fn page(&self, path: &str) -> Option<(StatusCode, Vec<u8>)> {
-        self.dialler.page(path).await
+    /// Gets a new token for the stream that replaces a refused one. If that fails, the new stream reports it.
+    pub(super) async fn renew_token(&self, refused: &Session) {
+        self.forget_token(refused);
+        drop(self.session(refused.attempt_timeout).await);
+    }
+
+    fn forget_token(&self, refused: &Session) {
+        if let Some((login, attempt)) = self.login.as_ref().zip(refused.login.as_ref()) {
+            login.on_refused(attempt);
+        }
+    }
+
+    /// Whether a new token may fix this failure.
+    pub(super) fn wants_new_token(&self, kind: CallErrorKind) -> bool {
+        self.login.is_some() && kind == CallErrorKind::Unauthenticated
+    }
+
+    pub(super) fn response_time(&self) -> ResponseTime {
+        self.channel.in_use().map(|connection| connection.response_time()).unwrap_or_default()
     }
 
     /// It is true only for the first caller.
@@ -224,181 +187,12 @@ impl Endpoint {
         self.was_asked_for_version.store(false, Ordering::Relaxed);
     }
 
-    /// Whether a new token may fix this failure.
-    pub(super) fn wants_new_token(&self, kind: CallErrorKind) -> bool {
-        self.auth.is_some() && kind == CallErrorKind::Unauthenticated
-    }
-
-    /// The current state of the connection.
-    pub(super) fn activity(&self) -> ConnectionActivity {
-        let connection = self.state().connect(&self.dialler);
-        ConnectionActivity { number: connection.number, heard: connection.diagnostics.count() }
-    }
-
-    /// Gives up a connection that has been silent since `activity`. The next call makes a new one instead of waiting for
-    /// TCP to retransmit. Streams on the old connection stay until the core closes them.
-    pub(super) fn drop_connection_if_silent(&self, activity: &ConnectionActivity) {
-        let mut state = self.state();
-        let silent = state
-            .connection
-            .as_ref()
-            .is_some_and(|it| it.number == activity.number && it.diagnostics.count() == activity.heard);
-        if silent {
-            state.connection = None;
-            state.authentication.take_if(|it| it.attempt.peek().is_none());
-        }
-    }
-
     /// Gives up the connection, and the token that its server has issued. Streams on the connection stay until the core
     /// closes them.
     pub(super) fn drop_connection(&self) {
-        let mut state = self.state();
-        state.connection = None;
-        state.authentication = None;
-    }
-
-    fn state(&self) -> MutexGuard<'_, ConnectionState> {
-        // Every change under the lock is a single assignment, so a panic leaves no partial change.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The address with `http` instead of `https`: for `https`, tonic would insist on its own TLS. Requests still contain
-/// the real origin.
-fn without_tls(origin: &Uri) -> Option<Uri> {
-    let default_port = if origin.scheme_str() == Some("https") { 443 } else { 80 };
-    let authority = format!("{}:{}", origin.host()?, origin.port_u16().unwrap_or(default_port));
-    Uri::builder().scheme("http").authority(authority).path_and_query("/").build().ok()
-}
-
-impl Dialler {
-    /// Makes no connection before the first call.
-    fn connection(&self, number: u64) -> EndpointConnection {
-        let diagnostics = Arc::<ConnectionDiagnostics>::default();
-        let connector =
-            EtcdConnector::new(self.tls.clone(), self.connect_timeout, Arc::clone(&diagnostics), self.listener.clone());
-        EndpointConnection { number, channel: self.dial.connect_with_connector_lazy(connector), diagnostics }
-    }
-
-    /// Reads one page over a connection of its own: without TLS, the connection for gRPC can serve nothing else.
-    async fn page(&self, path: &str) -> Option<(StatusCode, Vec<u8>)> {
-        let connector = EtcdConnector::new(self.tls.clone(), self.connect_timeout, Arc::default(), None);
-        let stream = connector.dial(self.address.clone(), Protocol::Http1).await.ok()?;
-        let request = http_client::request(Method::GET, self.address.authority()?.as_str(), path).ok()?;
-        let response = http_client::exchange(stream, request, PAGE_BYTES_MAX).await.ok()?;
-        response.is_complete.then_some((response.status, response.body))
-    }
-}
-
-impl ConnectionState {
-    fn connect(&mut self, dialler: &Dialler) -> EndpointConnection {
-        let number = self.next_number;
-        self.next_number += 1;
-        self.connection.get_or_insert_with(|| dialler.connection(number)).clone()
-    }
-
-    /// The current token, or the attempt to get it. Starts a new attempt if the last one failed or if the server has
-    /// refused its token.
-    fn authenticate(
-        &mut self,
-        connection: &EndpointConnection,
-        auth: &AuthConfig,
-        refused: Option<u64>,
-    ) -> (u64, TokenAttempt) {
-        let usable = |it: &Authentication| refused != Some(it.number) && !matches!(it.attempt.peek(), Some(Err(_)));
-        if let Some(authentication) = self.authentication.as_ref().filter(|it| usable(it)) {
-            return (authentication.number, authentication.attempt.clone());
+        self.channel.redial();
+        if let Some(login) = &self.login {
+            login.forget();
         }
-        let number = self.next_number;
-        self.next_number += 1;
-        let attempt = authenticate(connection.clone(), auth.clone()).boxed().shared();
-        self.authentication = Some(Authentication { number, attempt: attempt.clone() });
-        (number, attempt)
-    }
-}
-
-async fn authenticate(connection: EndpointConnection, auth: AuthConfig) -> Result<Option<HeaderValue>, CallError> {
-    let password = current_password(auth.password).await?;
-    let session = Session { connection, token: None, authentication: None };
-    let mut client = session.client().await?.auth_client();
-    let answer = tokio::time::timeout(AUTHENTICATION_TIMEOUT, client.authenticate(auth.user, password)).await;
-    match answer {
-        Ok(Ok(response)) => {
-            let mut token = HeaderValue::from_str(response.token())
-                .map_err(|_invalid| call_error(CallErrorKind::Other, "etcd sent an invalid token"))?;
-            token.set_sensitive(true);
-            Ok(Some(token))
-        }
-        Ok(Err(error)) if is_auth_disabled(&error) => Ok(None),
-        Ok(Err(error)) => Err(session.explain(from_client_error(&error))),
-        Err(_elapsed) => Err(call_error(
-            CallErrorKind::Timeout,
-            format!("no answer to the authentication within {AUTHENTICATION_TIMEOUT:?}"),
-        )),
-    }
-}
-
-impl Session {
-    /// A client over this session.
-    pub(super) async fn client(&self) -> Result<Client, CallError> {
-        // This does no IO, because the options contain no user.
-        let service = BoxCloneSyncService::new(self.service().map_err(BoxError::from));
-        let channel = etcd_client::Channel::Custom(service);
-        Client::from_channel(channel, None).await.map_err(|error| from_client_error(&error))
-    }
-
-    /// The session as a service of HTTP requests.
-    pub(super) fn service(&self) -> Service {
-        let EndpointConnection { channel, diagnostics, .. } = self.connection.clone();
-        Service { channel, diagnostics, token: self.token.clone() }
-    }
-
-    /// Notes that the server can hold locks. A new connection may reach another server, and starts without this note.
-    pub(super) fn note_can_hold_locks(&self) {
-        self.connection.diagnostics.note_can_hold_locks();
-    }
-
-    pub(super) fn can_hold_locks(&self) -> bool {
-        self.connection.diagnostics.can_hold_locks()
-    }
-
-    /// Notes that data has arrived over this connection.
-    pub(super) fn note_data(&self) {
-        self.connection.diagnostics.note_data();
-    }
-
-    /// Adds to an error what is known about this connection.
-    pub(super) fn explain(&self, error: CallError) -> CallError {
-        self.connection.diagnostics.explain(error)
-    }
-}
-
-/// A connection that adds the headers `token` and `hasleader` to each request.
-#[derive(Clone)]
-pub(super) struct Service {
-    channel: Channel,
-    diagnostics: Arc<ConnectionDiagnostics>,
-    token: Option<HeaderValue>,
-}
-
-impl tower::Service<Request<Body>> for Service {
-    type Response = Response<Body>;
-    type Error = tonic::transport::Error;
-    type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.channel.poll_ready(context)
-    }
-
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let headers = request.headers_mut();
-        // With this header, a member that has lost its leader reports an error at once and ends its streams, instead of
-        // staying silent.
-        headers.insert("hasleader", HeaderValue::from_static("true"));
-        if let Some(token) = &self.token {
-            headers.insert("token", token.clone());
-        }
-        let (response, diagnostics) = (self.channel.call(request), Arc::clone(&self.diagnostics));
-        Box::pin(response.inspect_ok(move |_| diagnostics.note_data()))
     }
 }

@@ -3,6 +3,7 @@
 use std::error::Error as StdError;
 use std::io;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use rustls::{AlertDescription, CertificateError};
 use thiserror::Error;
@@ -11,8 +12,10 @@ use tonic::{Code, Status};
 use crate::contract::StoreError;
 use crate::election::etcd::{CallError, CallErrorKind, Unsupported};
 use crate::files::FileFault;
+use crate::input::HumanDuration;
 
 const INVALID_TOKEN: &str = "invalid auth token";
+const NO_LEADER: &str = "no leader";
 const OLD_TOKEN: &str = "revision of auth store is old";
 
 /// Why the adapter cannot work, or cannot use new credentials.
@@ -54,19 +57,37 @@ impl From<EtcdError> for StoreError {
     }
 }
 
-/// Why no connection was made. tonic passes this on as a source of its own error.
+/// Why a request got no response. tonic passes this on as a source of its own error.
 #[derive(Debug, Error)]
 #[error("{}", .0.message)]
-pub(super) struct ConnectFailure(pub(super) CallError);
+pub(super) struct TransportFailure(pub(super) CallError);
 
-/// The connect failure, if this source of an error is one.
-fn connect_failure<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a CallError> {
-    error.downcast_ref::<ConnectFailure>().map(|failure| &failure.0)
+/// The transport failure, if this source of an error is one.
+fn transport_failure<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a CallError> {
+    error.downcast_ref::<TransportFailure>().map(|failure| &failure.0)
 }
 
 /// A [`CallError`] of this kind.
 pub(super) fn call_error(kind: CallErrorKind, message: impl Into<String>) -> CallError {
     CallError { kind, message: message.into() }
+}
+
+pub(super) fn no_response(limit: Duration) -> CallError {
+    call_error(CallErrorKind::Timeout, format!("no answer within {}", HumanDuration(limit)))
+}
+
+/// The member responds, so waiting for it is better than another login elsewhere.
+pub(super) fn login_pending() -> CallError {
+    call_error(CallErrorKind::Timeout, "no answer to the login yet; etcd may be busy checking passwords")
+}
+
+pub(super) fn connection_replaced() -> CallError {
+    call_error(CallErrorKind::Timeout, "no answer over the old connection; a new connection works")
+}
+
+/// Whether the member has no leader, for example because it is partitioned from the others.
+pub(super) fn is_no_leader(error: &CallError) -> bool {
+    error.kind == CallErrorKind::Unavailable && error.message.contains(NO_LEADER)
 }
 
 /// What a failed call about the keys that begin with `prefix` means for jobs, for named locks and for `bellwether status`.
@@ -178,7 +199,7 @@ pub(super) fn kind_of(code: Code, message: &str) -> CallErrorKind {
         ("user name is empty", CallErrorKind::Unauthenticated),
         ("authentication failed", CallErrorKind::Unauthenticated),
         ("permission denied", CallErrorKind::PermissionDenied),
-        ("no leader", CallErrorKind::Unavailable),
+        (NO_LEADER, CallErrorKind::Unavailable),
         ("not a primary lessor", CallErrorKind::Unavailable),
     ];
     if let Some((_, kind)) = BY_MESSAGE.iter().find(|(part, _)| message.contains(part)) {
@@ -206,7 +227,7 @@ pub(super) fn from_transport_error(error: &(dyn StdError + 'static)) -> CallErro
     let mut words = error.to_string();
     let mut next = Some(error);
     while let Some(error) = next {
-        if let Some(failure) = connect_failure(error) {
+        if let Some(failure) = transport_failure(error) {
             return failure.clone();
         }
         if let Some(tls) = error.downcast_ref::<rustls::Error>() {

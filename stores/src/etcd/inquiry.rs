@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use etcd_client::{Client, GetOptions, KeyValue, WatchFilterType, WatchOptions};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use super::endpoint::{Endpoint, Session};
-use super::error::{call_error, from_client_error};
+use super::endpoint::Endpoint;
+use super::error::from_client_error;
 use super::keys::ElectionKeys;
+use super::session::Session;
 use super::watch;
 use crate::election::etcd::{
     CallError, CallErrorKind, Deletion, Finding, Layout, LeaseTime, REVOKE_WAIT, Subject, WatchTarget,
@@ -29,14 +30,13 @@ pub(super) async fn run(endpoint: &Endpoint, keys: &ElectionKeys, subject: Subje
     }
 }
 
-/// The endpoint's own timeout must not be reached, because it can close the connection that the election uses.
 async fn attempt<T, Read>(endpoint: &Endpoint, read: impl Fn(Session) -> Read) -> Option<T>
 where
     Read: Future<Output = Result<T, CallError>>,
 {
-    let result = timeout(INQUIRY_TIMEOUT, endpoint.call(Duration::MAX, read)).await;
-    let result = result.unwrap_or_else(|elapsed| Err(call_error(CallErrorKind::Timeout, elapsed.to_string())));
-    result
+    endpoint
+        .call_within(INQUIRY_TIMEOUT, INQUIRY_TIMEOUT, read)
+        .await
         .inspect_err(|error| tracing::debug!(error = error.message, "a read that explains the end of a term failed"))
         .ok()
 }

@@ -3,21 +3,26 @@
 //! `lease_keep_alive` of etcd-client does not return the first answer, and turns a missing lease into an error. The
 //! core needs the answer to every keep-alive, so this module calls the gRPC method itself, with two message types.
 
-use futures_util::stream;
-use tokio::sync::mpsc;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt as _, stream};
+use tokio::sync::{mpsc, watch};
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Request, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::endpoint::{Endpoint, Service, Session};
+use super::connection::Service;
+use super::endpoint::Endpoint;
 use super::error::{call_error, from_status, from_transport_error, missing_in_answer};
+use super::session::Session;
 use super::task_report::{TaskReport, report};
 use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent, Header};
 use crate::ids::{ClusterId, LeaseId, MemberId, RaftTerm, Revision, StreamId};
 
 /// How many keep-alives may wait until a stream is open. This is more than enough: the core has at most one in flight
-/// on a stream, and closes the stream if that one times out.
+/// on a stream.
 pub(super) const QUEUED_MAX: usize = 16;
 
 const METHOD: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -66,14 +71,20 @@ pub(super) struct StreamChannels {
 }
 
 /// Sends keep-alives and reports their answers until the stream ends. Then reports the end.
-pub(super) async fn run(endpoint: &Endpoint, id: StreamId, channels: StreamChannels) {
+pub(super) async fn run(endpoint: &Endpoint, attempt_timeout: Duration, id: StreamId, channels: StreamChannels) {
     let reports = channels.reports.clone();
-    let error = match endpoint.session().await {
+    let error = match endpoint.session(attempt_timeout).await {
         Ok(session) => {
-            let error = session.explain(serve(&session, id, channels).await);
+            // A stream is opened for its first keep-alive.
+            let is_waiting = watch::Sender::new(true);
+            let error = session.connection.on_failure(tokio::select! {
+                biased;
+                error = serve(&session, id, channels, &is_waiting) => error,
+                error = session.end_of_streams() => error,
+                Err(error) = supervise(&session, &is_waiting) => error,
+            });
             if endpoint.wants_new_token(error.kind) {
-                // Gets a new token for the stream that replaces this one. If that fails, the new stream reports it.
-                drop(endpoint.renewed_session(&session).await);
+                endpoint.renew_token(&session).await;
             }
             error
         }
@@ -84,8 +95,9 @@ pub(super) async fn run(endpoint: &Endpoint, id: StreamId, channels: StreamChann
 
 /// Renews a lease over a stream of its own. Returns the seconds that the lease has left.
 pub(super) async fn renew_once(session: &Session, lease: LeaseId) -> Result<(Header, i64), CallError> {
-    let (sends, to_send) = mpsc::channel(1);
+    let (sends, mut to_send) = mpsc::channel(1);
     sends.try_send(KeepAliveRequest::of(lease)).expect("an empty channel takes one");
+    let to_send = stream::poll_fn(move |context| to_send.poll_recv(context));
     let mut answers = open(session.service(), to_send).await?;
     let answer = answers.message().await.map_err(|status| from_status(&status))?;
     let answer = answer.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"))?;
@@ -93,9 +105,31 @@ pub(super) async fn renew_once(session: &Session, lease: LeaseId) -> Result<(Hea
     Ok((header.into(), answer.ttl))
 }
 
+/// Supervises the connection while a keep-alive waits for its response. At other times, silence is normal.
+async fn supervise(session: &Session, is_waiting: &watch::Sender<bool>) -> Result<Infallible, CallError> {
+    let becomes = |wanted: bool| async move {
+        is_waiting.subscribe().wait_for(|it| *it == wanted).await.expect("the sender is borrowed");
+        Ok(())
+    };
+    loop {
+        session.supervise(becomes(false)).await?;
+        becomes(true).await?;
+    }
+}
+
 /// Returns why the stream ended.
-async fn serve(session: &Session, id: StreamId, channels: StreamChannels) -> CallError {
-    let mut answers = match open(session.service(), channels.sends).await {
+async fn serve(
+    session: &Session,
+    id: StreamId,
+    mut channels: StreamChannels,
+    is_waiting: &watch::Sender<bool>,
+) -> CallError {
+    let on_send = is_waiting.clone();
+    let sends = stream::poll_fn(move |context| channels.sends.poll_recv(context)).map(move |request| {
+        on_send.send_replace(true);
+        request
+    });
+    let mut answers = match open(session.service(), sends).await {
         Ok(answers) => answers,
         Err(error) => return error,
     };
@@ -105,7 +139,8 @@ async fn serve(session: &Session, id: StreamId, channels: StreamChannels) -> Cal
             Ok(None) => return call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"),
             Err(status) => return from_status(&status),
         };
-        session.note_data();
+        session.connection.note_message();
+        is_waiting.send_replace(false);
         let Some(header) = answer.header else { return missing_in_answer("its header") };
         report(
             &channels.reports,
@@ -119,9 +154,8 @@ async fn serve(session: &Session, id: StreamId, channels: StreamChannels) -> Cal
 /// sent.
 async fn open(
     service: Service,
-    mut sends: mpsc::Receiver<KeepAliveRequest>,
+    sends: impl Stream<Item = KeepAliveRequest> + Send + 'static,
 ) -> Result<Streaming<KeepAliveResponse>, CallError> {
-    let sends = stream::poll_fn(move |context| sends.poll_recv(context));
     let mut grpc = Grpc::new(service);
     grpc.ready().await.map_err(|error| from_transport_error(&error))?;
     let codec = ProstCodec::<KeepAliveRequest, KeepAliveResponse>::default();

@@ -3,14 +3,14 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 
+use super::cluster::Cluster;
 use super::credentials::{Credentials, FILES_CHECK_INTERVAL};
-use super::endpoint::{CONNECT_TIMEOUT_MAX, ConnectionActivity, Endpoint};
+use super::endpoint::Endpoint;
 use super::error::{EtcdError, call_error};
 use super::keep_alive::KeepAliveRequest;
 use super::keys::ElectionKeys;
@@ -23,8 +23,8 @@ use crate::ids::{EndpointId, Identity, LeaseId, Revision, StreamId, WatchId};
 use crate::lock_key::LockKeyName;
 use crate::timings::Timings;
 
-/// The limit for requests, for streams and for watches at the same time. The core has a handful of each. More would be
-/// a bug, and must not cause an outage of etcd.
+/// The limit for requests, for streams and for watches at the same time. The core has a handful of each, and up to
+/// eight overdue ones for each of those. More would be a bug, and must not cause an outage of etcd.
 const CONCURRENT_MAX: usize = 256;
 
 /// How many reports may wait for the driver. The driver takes them faster than etcd can send. If there are more, the
@@ -37,9 +37,9 @@ const KEEP_ALIVES_PER_RIGHTS_CHECK: u32 = 30;
 
 /// Executes effects on etcd and reports events.
 pub struct Etcd {
-    config: EtcdConfig,
+    cluster: Cluster,
     keys: Arc<ElectionKeys>,
-    connect_timeout: Duration,
+    timings: Timings,
     credentials: Credentials,
     endpoints: Vec<Arc<Endpoint>>,
     /// The tasks of this adapter, so that a panic is noticed and no task outlives the adapter.
@@ -58,10 +58,7 @@ pub struct Etcd {
 }
 
 struct StreamHandle {
-    endpoint: Arc<Endpoint>,
     sends: mpsc::Sender<KeepAliveRequest>,
-    /// The state of its connection when the last keep-alive was sent.
-    last_sent: ConnectionActivity,
     task: AbortHandle,
 }
 
@@ -76,18 +73,27 @@ impl Etcd {
         identity: &Identity,
         timings: &Timings,
     ) -> Result<Self, EtcdError> {
+        Self::in_cluster(Cluster::new(config.clone()), lock_key, identity, timings)
+    }
+
+    pub(super) fn in_cluster(
+        cluster: Cluster,
+        lock_key: &LockKeyName,
+        identity: &Identity,
+        timings: &Timings,
+    ) -> Result<Self, EtcdError> {
+        let config = &cluster.config;
         let credentials = Credentials::read(config)?;
-        let connect_timeout = timings.attempt_timeout().min(CONNECT_TIMEOUT_MAX);
         let (reports, inbox) = mpsc::channel(REPORTS_MAX);
-        let endpoints = Endpoint::all(config, &credentials, connect_timeout, Some(&reports))?;
+        let endpoints = cluster.endpoints_for_election(&credentials, timings.lease_ttl(), &reports)?;
         let mut tasks = JoinSet::new();
         if credentials::uses_files(config) {
             tasks.spawn(watch_files(config.clone(), credentials.clone(), reports.clone()));
         }
         Ok(Self {
-            config: config.clone(),
+            cluster,
             keys: Arc::new(ElectionKeys::new(lock_key, identity)),
-            connect_timeout,
+            timings: *timings,
             credentials,
             endpoints,
             tasks,
@@ -134,8 +140,7 @@ impl Etcd {
             return;
         }
         self.check_rights_if_due(endpoint);
-        let Some(open) = self.streams.get_mut(&stream) else { return };
-        open.last_sent = open.endpoint.activity();
+        let Some(open) = self.streams.get(&stream) else { return };
         match open.sends.try_send(KeepAliveRequest::of(lease)) {
             // If the stream has ended, its task reports the end.
             Ok(()) | Err(TrySendError::Closed(_)) => {}
@@ -151,7 +156,7 @@ impl Etcd {
         let Some(left) = self.until_rights_check else { return };
         self.until_rights_check = left.checked_sub(1);
         if left == 0 {
-            let EtcdConfig { auth, tls, .. } = &self.config;
+            let EtcdConfig { auth, tls, .. } = &self.cluster.config;
             let has_login = auth.is_some() || tls.as_ref().is_some_and(|tls| tls.client.is_some());
             self.until_rights_check = has_login.then_some(KEEP_ALIVES_PER_RIGHTS_CHECK);
             let (endpoint, keys) = (self.endpoint(endpoint), self.keys.clone());
@@ -165,12 +170,10 @@ impl Etcd {
             return false;
         }
         let (sends, to_send) = mpsc::channel(keep_alive::QUEUED_MAX);
-        let endpoint = self.endpoint(endpoint);
-        let (serving, channels) =
-            (Arc::clone(&endpoint), keep_alive::StreamChannels { sends: to_send, reports: self.reports.clone() });
-        let task = self.tasks.spawn(async move { keep_alive::run(&serving, stream, channels).await });
-        let last_sent = endpoint.activity();
-        self.streams.insert(stream, StreamHandle { endpoint, sends, last_sent, task });
+        let (endpoint, attempt_timeout) = (self.endpoint(endpoint), self.timings.attempt_timeout());
+        let channels = keep_alive::StreamChannels { sends: to_send, reports: self.reports.clone() };
+        let task = self.tasks.spawn(async move { keep_alive::run(&endpoint, attempt_timeout, stream, channels).await });
+        self.streams.insert(stream, StreamHandle { sends, task });
         true
     }
 
@@ -183,8 +186,6 @@ impl Etcd {
     pub fn close_stream(&mut self, stream: StreamId) {
         if let Some(open) = self.streams.remove(&stream) {
             open.task.abort();
-            // The core closes a stream that does not answer. The next stream must not wait on the same connection.
-            open.endpoint.drop_connection_if_silent(&open.last_sent);
         }
     }
 
@@ -196,7 +197,8 @@ impl Etcd {
         }
         let (endpoint, keys) = (self.endpoint(endpoint), self.keys.clone());
         let it = watch::WatchTask { id: watch, target, from, reports: self.reports.clone() };
-        let task = self.tasks.spawn(async move { watch::run(&endpoint, &keys, it).await });
+        let attempt_timeout = self.timings.attempt_timeout();
+        let task = self.tasks.spawn(async move { watch::run(&endpoint, attempt_timeout, &keys, it).await });
         self.watches.insert(watch, task);
     }
 
@@ -272,7 +274,7 @@ impl Etcd {
     }
 
     fn renew(&mut self, credentials: Credentials) -> Result<(), EtcdError> {
-        self.endpoints = Endpoint::all(&self.config, &credentials, self.connect_timeout, Some(&self.reports))?;
+        self.endpoints = self.cluster.endpoints_for_election(&credentials, self.timings.lease_ttl(), &self.reports)?;
         self.credentials = credentials;
         Ok(())
     }
@@ -300,7 +302,7 @@ impl LockAdapter for Etcd {
 
     /// Streams and watches stay open until the core replaces them, because of `EtcdEvent::CredentialsRenewed`.
     fn reload(&mut self) -> Result<(), StoreError> {
-        self.renew(Credentials::read(&self.config)?)?;
+        self.renew(Credentials::read(&self.cluster.config)?)?;
         self.ready.push_back(EtcdEvent::CredentialsRenewed);
         Ok(())
     }

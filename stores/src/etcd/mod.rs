@@ -2,11 +2,14 @@
 
 pub mod advice;
 mod calls;
+mod channel;
 mod check;
 mod claims;
+mod cluster;
 mod coalescing_stream;
 mod config;
 mod connect;
+mod connection;
 mod credentials;
 mod endpoint;
 mod error;
@@ -15,10 +18,14 @@ mod inquiry;
 mod keep_alive;
 mod keys;
 mod lock;
+mod login;
+mod observed_stream;
 mod one_store;
 mod pool;
 mod probe;
 mod records;
+mod second_tries;
+mod session;
 mod settings;
 mod survey;
 mod task_report;
@@ -32,6 +39,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use self::claims::EtcdClaims;
+use self::cluster::Cluster;
 pub use self::config::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig, read_password};
 pub use self::error::EtcdError;
 pub use self::lock::Etcd;
@@ -51,7 +59,7 @@ use crate::timings::Timings;
 pub struct ConfiguredEtcd {
     description: StoreDescription,
     key: LockKeyName,
-    config: EtcdConfig,
+    cluster: Cluster,
 }
 
 impl ConfiguredEtcd {
@@ -59,7 +67,11 @@ impl ConfiguredEtcd {
     #[must_use]
     pub fn new(election: ElectionName, key: LockKeyName, config: EtcdConfig) -> Self {
         let address = LockAddress::Key { key: key.clone(), endpoints: config.endpoints.clone() };
-        Self { description: StoreDescription { election, lock: key.lock(), title: "etcd", address }, key, config }
+        Self {
+            description: StoreDescription { election, lock: key.lock(), title: "etcd", address },
+            key,
+            cluster: Cluster::new(config),
+        }
     }
 }
 
@@ -69,26 +81,26 @@ impl Store for ConfiguredEtcd {
     }
 
     fn lock(&self, identity: &Identity, _: Nonce, timings: &Timings) -> Result<Box<dyn LockAdapter>, StoreError> {
-        Ok(Box::new(Etcd::new(&self.config, &self.key, identity, timings)?))
+        Ok(Box::new(Etcd::in_cluster(self.cluster.clone(), &self.key, identity, timings)?))
     }
 
     fn records(&self) -> Box<dyn Records> {
-        Box::new(RecordKeys::new(&self.key, &self.config))
+        Box::new(RecordKeys::new(&self.key, &self.cluster))
     }
 
     fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims> {
-        Arc::new(EtcdClaims::new(&self.key, &self.config, user))
+        Arc::new(EtcdClaims::new(&self.key, &self.cluster, user))
     }
 
     fn check_servers<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings> {
-        Box::pin(check::servers(&self.config, &self.key, request))
+        Box::pin(check::servers(&self.cluster, &self.key, request))
     }
 
     fn check_access<'a>(&'a self, request: &'a CheckRequest) -> BoxFuture<'a, Findings> {
-        Box::pin(check::access(&self.config, &self.key, request))
+        Box::pin(check::access(&self.cluster, &self.key, request))
     }
 
     fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor> {
-        Box::new(survey::KeySurveyor::new(&self.config, &self.description.election, &self.key, timeout))
+        Box::new(survey::KeySurveyor::new(&self.cluster, &self.description.election, &self.key, timeout))
     }
 }

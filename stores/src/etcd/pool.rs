@@ -6,19 +6,19 @@ use std::time::Duration;
 use etcd_client::Client;
 use tokio::sync::{Mutex, watch};
 
-use super::EtcdConfig;
-use super::credentials::Credentials;
-use super::endpoint::{CONNECT_TIMEOUT_MAX, Endpoint, Session};
-use super::error::from_client_error;
+use super::cluster::Cluster;
+use super::endpoint::Endpoint;
+use super::error::{from_client_error, login_pending};
+use super::session::Session;
 use crate::contract::StoreError;
 use crate::election::etcd::{CallError, CallErrorKind};
 
-/// How long to wait for one endpoint before it counts as down.
-pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// When a request about a job gets a second try. A healthy etcd needs milliseconds, and a slow one has four times this.
+pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// It has connections of its own, and makes none before the first call.
 pub(super) struct Pool {
-    config: EtcdConfig,
+    cluster: Cluster,
     /// In the order of the settings, with the credentials from when they were created.
     endpoints: Mutex<Option<Arc<[Arc<Endpoint>]>>>,
     in_use: watch::Sender<usize>,
@@ -40,18 +40,23 @@ impl Endpoints {
         CallError { kind: error.kind, message: format!("{}: {}", self.in_use().url(), error.message) }
     }
 
+    /// Connects to the others in the background, so that comparing them takes only one more round trip.
+    pub(super) fn prepare_others(&self) {
+        self.others().for_each(|other| other.prepare(ATTEMPT_TIMEOUT));
+    }
+
     pub(super) fn others(&self) -> impl ExactSizeIterator<Item = &Endpoint> {
         (1..self.all.len()).map(|step| &*self.all[(self.in_use + step) % self.all.len()])
     }
 }
 
 impl Pool {
-    pub(super) fn new(config: &EtcdConfig) -> Self {
-        Self { config: config.clone(), endpoints: Mutex::new(None), in_use: watch::Sender::new(0) }
+    pub(super) fn new(cluster: &Cluster) -> Self {
+        Self { cluster: cluster.clone(), endpoints: Mutex::new(None), in_use: watch::Sender::new(0) }
     }
 
     pub(super) const fn size(&self) -> usize {
-        self.config.endpoints.len()
+        self.cluster.config.endpoints.len()
     }
 
     pub(super) async fn endpoints(&self) -> Result<Endpoints, StoreError> {
@@ -65,10 +70,8 @@ impl Pool {
 
     /// Reads the files on another thread, because reading a file can hang.
     async fn connect(&self) -> Result<Vec<Arc<Endpoint>>, StoreError> {
-        let config = self.config.clone();
-        let made = tokio::task::spawn_blocking(move || {
-            Endpoint::all(&config, &Credentials::read(&config)?, CONNECT_TIMEOUT_MAX, None)
-        });
+        let cluster = self.cluster.clone();
+        let made = tokio::task::spawn_blocking(move || cluster.endpoints());
         let made = made.await.map_err(|error| StoreError::Bug(error.to_string()))??;
         if made.is_empty() {
             return Err(StoreError::Unavailable("etcd: there is no endpoint".into()));
@@ -79,15 +82,17 @@ impl Pool {
     /// Leaves the endpoint that failed. If outdated files may be the cause, the next call creates all endpoints again
     /// from the current files.
     pub(super) async fn handle_failure(&self, failed: &Endpoints, error: &CallError) {
-        self.leave(failed);
+        self.leave(failed, error);
         if matches!(error.kind, CallErrorKind::Unauthenticated | CallErrorKind::Tls) {
             self.endpoints.lock().await.take_if(|now| Arc::ptr_eq(now, &failed.all));
         }
     }
 
     /// Goes on to the next endpoint, unless another call has done that. `failed` may be of another pool.
-    pub(super) fn leave(&self, failed: &Endpoints) {
-        self.change_to_other(failed, 0);
+    pub(super) fn leave(&self, failed: &Endpoints, error: &CallError) {
+        if *error != login_pending() {
+            self.change_to_other(failed, 0);
+        }
     }
 
     /// The same, to the endpoint with this place in [`Endpoints::others`].
@@ -121,5 +126,5 @@ where
     let answer = |session: Session| async move {
         call(session.client().await?).await.map_err(|error| from_client_error(&error))
     };
-    endpoint.call(CALL_TIMEOUT, answer).await
+    endpoint.call(ATTEMPT_TIMEOUT, answer).await
 }

@@ -2,38 +2,41 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use hyper::StatusCode;
 use serde::Deserialize;
 
-use super::endpoint::{Endpoint, Session};
+use super::endpoint::Endpoint;
 use super::error::{from_client_error, unsupported};
 use super::keep_alive;
 use super::keys::header;
-use super::pool::CALL_TIMEOUT;
+use super::pool::ATTEMPT_TIMEOUT;
+use super::session::Session;
 use super::version::advise_on_version;
 use crate::election::etcd::{Alarms, Answer, Body, CallError, CallErrorKind, Header, Unsupported};
 use crate::ids::LeaseId;
 
 /// Requests the status. Some versions show it only to the root role (3.4.42 to 3.4.45, 3.5.28 to 3.5.31, 3.6.0 to
 /// 3.6.11). For these, version and alarms come from the pages that etcd serves over HTTP to every user.
-pub(super) async fn probe(endpoint: &Endpoint, session: &Session) -> Result<Answer, CallError> {
-    match session.client().await?.status().await.map_err(|error| from_client_error(&error)) {
-        Ok(status) if status.is_learner() => Err(unsupported(Unsupported::Learner)),
-        Ok(status) => {
-            if !session.can_hold_locks() {
-                check_can_hold_locks(session).await?;
-            }
-            let version = Some(status.version().to_owned());
-            // An alarm is listed as `memberID:… alarm:NOSPACE`.
-            let alarms = alarms(&status.errors().join(" "));
-            Ok(Answer { header: header(status.header())?, body: Body::Probed { version, alarms } })
+pub(super) async fn probe(session: &Session) -> Result<Answer, CallError> {
+    let status = async {
+        match session.client().await?.status().await.map_err(|error| from_client_error(&error)) {
+            Ok(status) if status.is_learner() => Err(unsupported(Unsupported::Learner)),
+            Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(None),
+            status => status.map(Some),
         }
-        Err(error) if error.kind == CallErrorKind::PermissionDenied => {
-            let header = check_can_hold_locks(session).await?;
-            Ok(Answer { header, body: pages(endpoint).await })
-        }
-        Err(error) => Err(error),
-    }
+    };
+    // Both take one round trip together. If both fail, the status has the better explanation.
+    let (status, checked) = tokio::try_join!(status, check_server(session).map(Ok))?;
+    checked?;
+    let Some(status) = status else {
+        let (header, body) = tokio::try_join!(check_can_hold_locks(session), pages(session).map(Ok))?;
+        return Ok(Answer { header, body });
+    };
+    let version = Some(status.version().to_owned());
+    // An alarm is listed as `memberID:… alarm:NOSPACE`.
+    let alarms = alarms(&status.errors().join(" "));
+    Ok(Answer { header: header(status.header())?, body: Body::Probed { version, alarms } })
 }
 
 /// Logs the election's advice on the version, for a process without an election. It does not ask again after a
@@ -42,7 +45,7 @@ pub(super) async fn check_version(endpoint: &Endpoint) {
     if !endpoint.take_turn_to_ask_version() {
         return;
     }
-    match ask_version(endpoint, CALL_TIMEOUT).await {
+    match ask_version(endpoint, endpoint.response_time().overdue_after(ATTEMPT_TIMEOUT)).await {
         Ok(Some(version)) => advise_on_version(endpoint.url(), &version),
         Err(error) if error.kind != CallErrorKind::Timeout => endpoint.return_turn_to_ask_version(),
         Ok(None) | Err(_) => {}
@@ -53,22 +56,27 @@ pub(super) async fn check_version(endpoint: &Endpoint) {
 pub(super) async fn ask_version(endpoint: &Endpoint, timeout: Duration) -> Result<Option<String>, CallError> {
     let ask = |session: Session| async move {
         match session.client().await?.status().await.map_err(|it| from_client_error(&it)) {
-            Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(version_page(endpoint).await),
+            Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(version_page(&session).await),
             status => Ok(Some(status?.version().to_owned())),
         }
     };
-    endpoint.call(timeout, ask).await
+    endpoint.call_within(timeout, timeout, ask).await
+}
+
+/// Asks once for each connection whether its server can hold a lock.
+pub(super) async fn check_server(session: &Session) -> Result<(), CallError> {
+    if session.connection.can_hold_locks() { Ok(()) } else { check_can_hold_locks(session).await.map(drop) }
 }
 
 /// Checks that the server can hold a lock, by renewing a lease that cannot exist. etcd answers that the lease has 0
 /// seconds left. `etcd grpc-proxy` asks etcd for the remaining time, and answers with a negative number. kine renews no
 /// lease at all.
-pub(super) async fn check_can_hold_locks(session: &Session) -> Result<Header, CallError> {
+async fn check_can_hold_locks(session: &Session) -> Result<Header, CallError> {
     let (header, seconds) = keep_alive::renew_once(session, LeaseId(0)).await?;
     if seconds < 0 {
         return Err(unsupported(Unsupported::GrpcProxy));
     }
-    session.note_can_hold_locks();
+    session.connection.note_can_hold_locks();
     Ok(header)
 }
 
@@ -85,16 +93,15 @@ struct HealthPage {
 
 /// The version and the alarms from the pages that etcd serves over HTTP. Both stay unknown if etcd serves them at
 /// another address (`--listen-client-http-urls`).
-async fn pages(endpoint: &Endpoint) -> Body {
-    let version = version_page(endpoint).await;
+async fn pages(session: &Session) -> Body {
     // Without `serializable`, the member would need an answer from the other members.
-    let health = endpoint.page("/health?serializable=true").await;
+    let (version, health) = tokio::join!(version_page(session), session.page("/health?serializable=true"));
     let reason = health.and_then(|(_, page)| serde_json::from_slice::<HealthPage>(&page).ok()).map(|page| page.reason);
     Body::Probed { version, alarms: reason.map(|reason| alarms(&reason)).unwrap_or_default() }
 }
 
-async fn version_page(endpoint: &Endpoint) -> Option<String> {
-    let (_, page) = endpoint.page("/version").await.filter(|(status, _)| *status == StatusCode::OK)?;
+async fn version_page(session: &Session) -> Option<String> {
+    let (_, page) = session.page("/version").await.filter(|(status, _)| *status == StatusCode::OK)?;
     serde_json::from_slice::<VersionPage>(&page).ok().map(|page| page.etcdserver)
 }
 

@@ -7,14 +7,16 @@ use std::time::Duration;
 use etcd_client::GetOptions;
 use futures_util::StreamExt as _;
 
-use super::EtcdConfig;
 use super::calls::observe;
-use super::credentials::Credentials;
-use super::endpoint::{CONNECT_TIMEOUT_MAX, Endpoint, Session};
-use super::error::{EtcdError, call_error, from_client_error, store_error};
+use super::channel::REDIALS_MAX;
+use super::cluster::Cluster;
+use super::endpoint::Endpoint;
+use super::error::{EtcdError, call_error, connection_replaced, from_client_error, is_no_leader, store_error};
 use super::keys::ElectionKeys;
+use super::pool::ATTEMPT_TIMEOUT;
 use super::probe::ask_version;
 use super::records::list;
+use super::session::Session;
 use super::version::known_problem;
 use crate::contract::{
     ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, StoreCall, Survey, SurveyScope,
@@ -34,7 +36,7 @@ const PAGES_MAX: usize = 50;
 const CONCURRENT_MAX: usize = 8;
 
 pub(super) struct KeySurveyor {
-    config: EtcdConfig,
+    cluster: Cluster,
     election: ElectionName,
     key: LockKeyName,
     timeout: Duration,
@@ -45,9 +47,9 @@ pub(super) struct KeySurveyor {
 }
 
 impl KeySurveyor {
-    pub(super) fn new(config: &EtcdConfig, election: &ElectionName, key: &LockKeyName, timeout: Duration) -> Self {
+    pub(super) fn new(cluster: &Cluster, election: &ElectionName, key: &LockKeyName, timeout: Duration) -> Self {
         Self {
-            config: config.clone(),
+            cluster: cluster.clone(),
             election: election.clone(),
             key: key.clone(),
             timeout,
@@ -58,17 +60,16 @@ impl KeySurveyor {
 
     /// Reads from the first endpoint that answers. If none does, the error contains the reason of each.
     async fn read(&mut self, scope: SurveyScope) -> Result<Survey, EtcdError> {
-        let Self { config, election, key, timeout, endpoints, warnings } = self;
+        let Self { cluster, election, key, timeout, endpoints, warnings } = self;
         if endpoints.is_empty() {
-            *endpoints = Endpoint::all(config, &Credentials::read(config)?, CONNECT_TIMEOUT_MAX.min(*timeout), None)?;
+            *endpoints = cluster.endpoints()?;
         }
         let mut failures = Vec::new();
-        for _each in 0..endpoints.len() {
+        for untried in (0..endpoints.len()).rev() {
             let reader = Reader { endpoint: &endpoints[0], timeout: *timeout };
-            let read = match scope {
-                SurveyScope::Election => reader.one(election, key).await,
-                SurveyScope::Namespace => reader.all(&format!("{DEFAULT_PREFIX}{}/", election.namespace)).await,
-                SurveyScope::Store => reader.all(DEFAULT_PREFIX).await,
+            let read = tokio::select! {
+                read = reader.read(scope, election, key) => read,
+                error = reader.endpoint.overtaken(ATTEMPT_TIMEOUT), if untried > 0 => Err(error),
             };
             match read {
                 Ok(survey) => {
@@ -103,6 +104,24 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    /// Reads again if the next connection may reach a better member.
+    async fn read(self, scope: SurveyScope, election: &ElectionName, key: &LockKeyName) -> Result<Survey, CallError> {
+        let mut redials = 0;
+        loop {
+            let read = match scope {
+                SurveyScope::Election => self.one(election, key).await,
+                SurveyScope::Namespace => self.all(&format!("{DEFAULT_PREFIX}{}/", election.namespace)).await,
+                SurveyScope::Store => self.all(DEFAULT_PREFIX).await,
+            };
+            match read {
+                Err(error) if redials < REDIALS_MAX && (is_no_leader(&error) || error == connection_replaced()) => {
+                    redials += 1
+                }
+                read => return read,
+            }
+        }
+    }
+
     async fn one(self, election: &ElectionName, key: &LockKeyName) -> Result<Survey, CallError> {
         let keys = self.keys(key).await?;
         Ok(Survey { elections: vec![self.with_records(election.clone(), key, Ok(keys)).await], ..Survey::default() })
@@ -137,7 +156,7 @@ impl Reader<'_> {
                 let page = session.client().await?.get(start.clone(), Some(options.clone())).await;
                 page.map_err(|error| from_client_error(&error))
             };
-            let page = self.endpoint.call(self.timeout, read).await?;
+            let page = self.endpoint.call_within(ATTEMPT_TIMEOUT, self.timeout, read).await?;
             for election in page.kvs().iter().filter_map(|kv| election_of(kv.key_str().ok()?)) {
                 if found.len() == ELECTIONS_LISTED_MAX && !found.contains(&election) {
                     return Ok((found, false));
@@ -151,14 +170,9 @@ impl Reader<'_> {
     }
 
     async fn keys(self, name: &LockKeyName) -> Result<ElectionSnapshot, CallError> {
-        let keys = ElectionKeys::new(name, &Identity::new(""));
-        let read = async {
-            let session = self.endpoint.session().await?;
-            read_over(&session, name, &keys).await.map_err(|error| session.explain(error))
-        };
-        let late =
-            |_elapsed| call_error(CallErrorKind::Timeout, format!("no answer within {}", HumanDuration(self.timeout)));
-        tokio::time::timeout(self.timeout, read).await.map_err(late)?
+        let keys = &ElectionKeys::new(name, &Identity::new(""));
+        let read = |session: Session| async move { read_over(&session, name, keys).await };
+        self.endpoint.call_within(ATTEMPT_TIMEOUT, self.timeout, read).await
     }
 
     async fn with_records(
@@ -176,7 +190,11 @@ impl Reader<'_> {
             kind: key.lock(),
             place: key.as_str().to_owned(),
             lock: keys.map(LockState::Keys).map_err(|error| store_error(&error, key.as_str())),
-            records: self.endpoint.call(self.timeout, read).await.map_err(|error| store_error(&error, prefix)),
+            records: self
+                .endpoint
+                .call_within(ATTEMPT_TIMEOUT, self.timeout, read)
+                .await
+                .map_err(|error| store_error(&error, prefix)),
         }
     }
 }

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use serde::{Deserialize, Serialize};
 
-use super::endpoint::Session;
 use super::error::from_client_error;
+use super::session::Session;
 use crate::election::etcd::{CallError, CallErrorKind, Layout, Vetoes};
 use crate::ids::Epoch;
 use crate::lock_key::LockKeyName;

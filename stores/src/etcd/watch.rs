@@ -1,11 +1,15 @@
 //! One watch on one key, or on all candidate keys.
 
+use std::time::Duration;
+
 use etcd_client::{EventType, WatchFilterType, WatchOptions, WatchResponse, WatchStream};
+use futures_util::TryFutureExt as _;
 use tokio::sync::mpsc;
 
-use super::endpoint::{Endpoint, Session};
+use super::endpoint::Endpoint;
 use super::error::{call_error, from_client_error, kind_of, missing_in_answer};
 use super::keys::{ElectionKeys, header, parse_announcement};
+use super::session::Session;
 use super::task_report::{TaskReport, report};
 use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent, WatchTarget, WatchedChange};
 use crate::ids::{Revision, WatchId};
@@ -19,13 +23,12 @@ pub(super) struct WatchTask {
 }
 
 /// Reports the changes until the watch ends. Then reports the end.
-pub(super) async fn run(endpoint: &Endpoint, keys: &ElectionKeys, watch: WatchTask) {
-    let error = match endpoint.session().await {
+pub(super) async fn run(endpoint: &Endpoint, attempt_timeout: Duration, keys: &ElectionKeys, watch: WatchTask) {
+    let error = match endpoint.session(attempt_timeout).await {
         Ok(session) => {
-            let error = session.explain(watch.serve(&session, keys).await);
+            let error = session.connection.on_failure(watch.serve(&session, keys).await);
             if may_be_stale_token(endpoint, &error) {
-                // Gets a new token for the watch that replaces this one. If that fails, the new watch reports it.
-                drop(endpoint.renewed_session(&session).await);
+                endpoint.renew_token(&session).await;
             }
             error
         }
@@ -43,9 +46,10 @@ fn may_be_stale_token(endpoint: &Endpoint, error: &CallError) -> bool {
 impl WatchTask {
     /// Returns why the watch ended.
     async fn serve(&self, session: &Session, keys: &ElectionKeys) -> CallError {
-        match self.try_serve(session, keys).await {
-            Ok(never) => match never {},
-            Err(error) => error,
+        tokio::select! {
+            biased;
+            Err(error) = self.try_serve(session, keys) => error,
+            error = session.end_of_watches() => error,
         }
     }
 
@@ -60,13 +64,11 @@ impl WatchTask {
             WatchTarget::Line => options = options.with_prefix().with_filters([WatchFilterType::NoDelete]),
         }
         let mut client = session.client().await?;
-        let mut stream = client
-            .watch(keys.watch_key(&self.target), Some(options))
-            .await
-            .map_err(|error| from_client_error(&error))?;
+        let opened = client.watch(keys.watch_key(&self.target), Some(options));
+        let mut stream = session.supervise(opened.map_err(|error| from_client_error(&error))).await?;
         loop {
             let response = receive(&mut stream).await?;
-            session.note_data();
+            session.connection.note_message();
             if response.canceled() {
                 return Err(cancelled(&response));
             }

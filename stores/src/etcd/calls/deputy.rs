@@ -4,11 +4,12 @@ use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp};
 
 use super::txn::{created_at, gone, has_lease, lock_and_candidate};
 use crate::election::etcd::{Answer, Body, CallError, CallErrorKind, CandidateRecord, WatchTarget};
-use crate::etcd::endpoint::{Endpoint, Session};
+use crate::etcd::endpoint::Endpoint;
 use crate::etcd::error::from_client_error;
 use crate::etcd::held::HeldOps;
 use crate::etcd::keys::{ElectionKeys, candidate_record_json, header};
-use crate::etcd::pool::CALL_TIMEOUT;
+use crate::etcd::pool::ATTEMPT_TIMEOUT;
+use crate::etcd::session::Session;
 use crate::ids::{Identity, LeaseId, Revision};
 use crate::input::shell_word;
 
@@ -72,7 +73,7 @@ pub(in crate::etcd) async fn check_right_to_release(endpoint: &Endpoint, keys: &
         session.client().await?.txn(txn).await.map_err(|error| from_client_error(&error))
     };
     // The election's own calls report all other failures.
-    if endpoint.call(CALL_TIMEOUT, ask).await.is_err_and(|error| error.kind == CallErrorKind::PermissionDenied) {
+    if endpoint.call(ATTEMPT_TIMEOUT, ask).await.is_err_and(|error| error.kind == CallErrorKind::PermissionDenied) {
         tracing::warn!(
             "--failover-time: this replica may not write all keys below {prefix}. As the deputy it must delete the \
              leader's key there, or a lost leader costs the whole lease. Grant that to its role: etcdctl role \

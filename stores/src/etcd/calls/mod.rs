@@ -7,6 +7,7 @@ mod reads;
 mod term;
 mod txn;
 
+use bellwether_core::response_time::response_limit;
 use etcd_client::{Txn, TxnOp};
 
 pub(super) use self::deputy::check_right_to_release;
@@ -17,26 +18,23 @@ pub(super) use self::reads::observe;
 use self::reads::{confirm, find, read_successor};
 use self::term::{announce, claim, delete_lock, hold, mark_reset, move_keys, resume};
 use self::txn::{created_at, gone, linearizable};
-use super::endpoint::{Endpoint, Session};
+use super::endpoint::Endpoint;
 use super::error::from_client_error;
 use super::held::HeldOps;
 use super::keys::ElectionKeys;
 use super::probe::probe;
+use super::session::Session;
 use crate::election::etcd::{Answer, Call, CallError, Request, WatchTarget};
 
 pub(super) async fn execute(endpoint: &Endpoint, keys: &ElectionKeys, request: &Request) -> Result<Answer, CallError> {
     // Boxed, because the largest call makes this future 18 KiB, which is too much for the stack.
-    endpoint.call(request.timeout, |session| Box::pin(dispatch(endpoint, session, keys, request))).await
+    let send = |session| Box::pin(dispatch(session, keys, request));
+    endpoint.call_within(request.timeout, response_limit(request.timeout), send).await
 }
 
-async fn dispatch(
-    endpoint: &Endpoint,
-    session: Session,
-    keys: &ElectionKeys,
-    request: &Request,
-) -> Result<Answer, CallError> {
+async fn dispatch(session: Session, keys: &ElectionKeys, request: &Request) -> Result<Answer, CallError> {
     if request.call == Call::Probe {
-        return probe(endpoint, &session).await;
+        return probe(&session).await;
     }
     let mut client = session.client().await?;
     match &request.call {

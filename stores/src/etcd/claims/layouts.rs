@@ -7,8 +7,8 @@ use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnResponse};
 
 use super::keys::ClaimKeys;
 use crate::election::etcd::{CallError, CallErrorKind};
-use crate::etcd::endpoint::Session;
 use crate::etcd::error::from_client_error;
+use crate::etcd::session::Session;
 use crate::lock_key::LockKeyName;
 use crate::locks::{Failure, Space};
 use crate::protections::Protection;

@@ -10,6 +10,7 @@ mod sessions;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bellwether_core::response_time::response_limit;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -17,12 +18,11 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use self::keys::ClaimKeys;
 use self::layouts::OtherLayout;
 use self::sessions::Opening;
-use super::EtcdConfig;
-use super::endpoint::Session;
+use super::cluster::Cluster;
 use super::error::store_error;
 use super::pool::{Endpoints, Pool};
+use super::session::Session;
 use crate::claim_access::{ClaimAccess, WithExpiry};
-use crate::clock;
 use crate::contract::{Answers, ClaimsUser, Releases};
 use crate::election::etcd::{CallError, CallErrorKind};
 use crate::ids::RaftTerm;
@@ -31,7 +31,6 @@ use crate::lock_key::LockKeyName;
 use crate::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
 use crate::locks::{Answer, Call, Failure, Limits, Operation, Subject};
 use crate::rotation::Rotation;
-use crate::timestamps::millis;
 
 /// One request costs etcd more than one write in it. This is far below its default `--max-txn-ops` of 128.
 const WRITES_TOGETHER_MAX: usize = 16;
@@ -103,10 +102,10 @@ impl ClaimAccess for EtcdClaims {
 
 impl EtcdClaims {
     /// Makes no connection before the first call.
-    pub(super) fn new(lock: &LockKeyName, config: &EtcdConfig, user: ClaimsUser) -> Self {
-        let for_session = Arc::new(Pool::new(config));
+    pub(super) fn new(lock: &LockKeyName, cluster: &Cluster, user: ClaimsUser) -> Self {
+        let for_session = Arc::new(Pool::new(cluster));
         let for_names = match user {
-            ClaimsUser::Sidecar => Arc::new(Pool::new(config)),
+            ClaimsUser::Sidecar => Arc::new(Pool::new(cluster)),
             // One name cannot delay the session, and a second connection costs a handshake and an authentication.
             ClaimsUser::Command | ClaimsUser::Reader => Arc::clone(&for_session),
         };
@@ -134,15 +133,12 @@ impl EtcdClaims {
 
     /// Returns one answer for each operation. Only claims, moves or releases can be several.
     async fn request(&self, pool: &Pool, operations: &[WithExpiry], timeout: Duration) -> Result<Vec<Answer>, Failure> {
-        let began = clock::now().boot;
         let known = tokio::time::timeout(timeout, pool.endpoints()).await.map_err(|_elapsed| {
             Failure::Unavailable(
                 format!("etcd: the files of the credentials were not read within {}", HumanDuration(timeout)).into(),
             )
         })?;
         let known = known.map_err(|error| error.during(&self.rotation))?;
-        // Whole milliseconds, so that a message usually shows the whole limit.
-        let timeout = timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
         let granted_in = OnceLock::new();
         let send = |link| self.send(link, &known, operations, &granted_in);
         let result = tokio::select! {
@@ -162,7 +158,7 @@ impl EtcdClaims {
             Err(error) => {
                 pool.handle_failure(&known, &error).await;
                 // Names follow the session, but not the reverse: a flood of them must not move it.
-                self.for_names.leave(&known);
+                self.for_names.leave(&known, &error);
                 let failure = store_error(&known.with_url(&error), &self.keys.prefix);
                 Err(if error.kind == CallErrorKind::Unauthenticated { failure.during(&self.rotation) } else { failure }
                     .into())
@@ -183,13 +179,14 @@ impl EtcdClaims {
         let Operation::Expiry(KeepAlive(_) | Confirm(_)) = operations[0] else { return None };
         let (first, granted_in) = (HEDGE_DELAY.min(timeout / 2), OnceLock::new());
         let step = HEDGE_DELAY.min(timeout.saturating_sub(first) / HEDGES);
-        tokio::time::sleep(first).await;
+        // An etcd that is slow throughout would only get more load.
+        tokio::time::sleep(first.max(known.in_use().response_time().expected_max())).await;
         let send = |link| self.send(link, known, operations, &granted_in);
         let attempts = known.others().enumerate().flat_map(|other| (0..HEDGES).map(move |round| (other, round)));
         let attempts = attempts.map(|((place, endpoint), round)| {
             async move {
                 tokio::time::sleep(step * round).await;
-                (place, endpoint.call(timeout.saturating_sub(first + step * round), send).await)
+                (place, endpoint.call_within(timeout, response_limit(timeout), send).await)
             }
             .boxed()
         });

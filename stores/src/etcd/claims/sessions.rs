@@ -8,13 +8,13 @@ use futures_util::future::OptionFuture;
 use super::Outcome;
 use super::keys::{ClaimKeys, version};
 use crate::election::etcd::{CallError, CallErrorKind, Unsupported};
-use crate::etcd::endpoint::Session;
 use crate::etcd::error::{from_client_error, is_lease_exists, unsupported};
 use crate::etcd::keep_alive::renew_once;
 use crate::etcd::keys::header;
 use crate::etcd::one_store::{foreign_endpoint, two_stores};
 use crate::etcd::pool::Endpoints;
-use crate::etcd::probe::{check_can_hold_locks, check_version};
+use crate::etcd::probe::{check_server, check_version};
+use crate::etcd::session::Session;
 use crate::etcd::vetoes::sees_other_candidates;
 use crate::formats::claim::session_json;
 use crate::ids::{LeaseId, RaftTerm};
@@ -49,6 +49,7 @@ impl Opening<'_> {
     /// The checks run beside the grant, so they cost no round trip. They come before the key, because a queue would take
     /// a key of the other layout for a candidate.
     async fn open_checked(&self, link: &Session, known: &Endpoints) -> Result<Outcome, CallError> {
+        known.prepare_others();
         let grant = async { self.grant(link, read_key(link, self.keys, self.id).await?.0).await };
         let version = OptionFuture::from(self.unchecked.map(|_| check_version(known.in_use())));
         let (server, layout, granted_in, _) = tokio::join!(check_server(link), self.wrong_layout(link), grant, version);
@@ -124,15 +125,8 @@ async fn sees_sessions(link: &Session, lock: &LockKeyName) -> Result<bool, CallE
     }
 }
 
-/// Asks once for each connection.
-async fn check_server(link: &Session) -> Result<(), CallError> {
-    if link.can_hold_locks() { Ok(()) } else { check_can_hold_locks(link).await.map(drop) }
-}
-
 pub(super) async fn keep_alive(link: &Session, id: SessionId) -> Result<Answer, CallError> {
-    let (header, seconds) = renew_once(link, LeaseId(id.0)).await?;
-    // This comes last, because the renewal may have made a new connection.
-    check_server(link).await?;
+    let ((header, seconds), ()) = tokio::try_join!(renew_once(link, LeaseId(id.0)), check_server(link))?;
     match seconds {
         ..0 => Err(unsupported(Unsupported::GrpcProxy)),
         0 => Ok(Answer::Conflict),

@@ -5,8 +5,9 @@ use etcd_client::{Compare, CompareOp};
 
 use crate::clock;
 use crate::election::etcd::{CallError, CallErrorKind};
-use crate::etcd::endpoint::{Endpoint, Session};
-use crate::etcd::pool::{CALL_TIMEOUT, call_at};
+use crate::etcd::endpoint::Endpoint;
+use crate::etcd::pool::{ATTEMPT_TIMEOUT, call_at};
+use crate::etcd::session::Session;
 use crate::etcd::vetoes;
 use crate::formats::job::read_record;
 use crate::ids::Revision;
@@ -36,11 +37,13 @@ pub(super) async fn check_layout(
             "--lock: is {mine}, but {found} with --lock {its}, so the job would run once with each; set --lock {its}{more}"
         ))
     };
-    if sees_other_candidates(endpoint, lock).await? {
+    let key = &format!("{}{job}", other.jobs_prefix());
+    let read = call_at(endpoint, |mut client| async move { client.get(key.as_str(), None).await });
+    let (has_candidates, found) = tokio::join!(sees_other_candidates(endpoint, lock), read);
+    if has_candidates? {
         return Ok(refuse(&format!("{} has candidates", lock.as_str()), ""));
     }
-    let key = &format!("{}{job}", other.jobs_prefix());
-    let found = match call_at(endpoint, |mut client| async move { client.get(key.as_str(), None).await }).await {
+    let found = match found {
         Err(error) if error.kind == CallErrorKind::PermissionDenied => return Ok(LayoutCheck::Passed(None)),
         found => found?.take_kvs().pop(),
     };
@@ -65,6 +68,6 @@ pub(super) async fn check_layout(
 
 async fn sees_other_candidates(endpoint: &Endpoint, lock: &LockKeyName) -> Result<bool, CallError> {
     endpoint
-        .call(CALL_TIMEOUT, |session: Session| async move { vetoes::sees_other_candidates(&session, lock).await })
+        .call(ATTEMPT_TIMEOUT, |session: Session| async move { vetoes::sees_other_candidates(&session, lock).await })
         .await
 }

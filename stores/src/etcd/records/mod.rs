@@ -5,7 +5,7 @@ mod layouts;
 use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
 
 use self::layouts::{LayoutCheck, check_layout};
-use super::EtcdConfig;
+use super::cluster::Cluster;
 use super::error::store_error;
 use super::keys::header;
 use super::one_store::{foreign_endpoint, two_stores, write_mark};
@@ -79,8 +79,8 @@ impl Records for RecordKeys {
 
 impl RecordKeys {
     /// Makes no connection before the first call.
-    pub(super) fn new(lock: &LockKeyName, config: &EtcdConfig) -> Self {
-        Self { prefix: lock.jobs_prefix(), lock: lock.clone(), pool: Pool::new(config) }
+    pub(super) fn new(lock: &LockKeyName, cluster: &Cluster) -> Self {
+        Self { prefix: lock.jobs_prefix(), lock: lock.clone(), pool: Pool::new(cluster) }
     }
 
     /// It is sent only once: if the answer is lost, the caller must read the record to learn the result.
@@ -100,6 +100,7 @@ impl RecordKeys {
         if known.others().len() == 0 {
             return Ok(());
         }
+        known.prepare_others();
         let found = async { foreign_endpoint(known, &write_mark(known.in_use(), &self.prefix).await?).await }.await;
         let Some(foreign) = self.check_result(known, found).await? else { return Ok(()) };
         Err(StoreError::Refused(two_stores(known, foreign, "the job would run once in each")))

@@ -1,0 +1,101 @@
+//! The token for one endpoint. A login costs etcd 0.1 s of processor time, also if its client has gone. So it continues
+//! while no call waits, and all connections of the process to that endpoint share it.
+//!
+//! Endpoints share no token. They may belong to different etcds, and a foreign token can make etcd hold a request back
+//! instead of refusing it. That etcd would then count as down, and nobody would notice that there are two.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hyper::header::HeaderValue;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::AuthConfig;
+use super::channel::Channel;
+use super::connection::{Connection, wait_for_some};
+use super::credentials::current_password;
+use super::error::{call_error, from_client_error, is_auth_disabled, no_response};
+use crate::election::etcd::{CallError, CallErrorKind};
+
+/// In this time, etcd checks three thousand passwords on one core.
+pub(super) const LOGIN_LIMIT: Duration = Duration::from_secs(300);
+
+/// `None` if authentication is switched off on the server.
+type Token = Option<HeaderValue>;
+
+pub(super) struct Login {
+    auth: AuthConfig,
+    latest: Mutex<Option<Arc<LoginAttempt>>>,
+}
+
+pub(super) struct LoginAttempt {
+    result: watch::Sender<Option<Result<Token, CallError>>>,
+    _task: JoinSet<()>,
+}
+
+impl Login {
+    pub(super) fn new(auth: AuthConfig) -> Self {
+        Self { auth, latest: Mutex::default() }
+    }
+
+    /// The attempt that is running or has succeeded. If there is none, one begins on this connection.
+    pub(super) fn attempt(
+        &self,
+        channel: &Arc<Channel>,
+        connection: &Arc<Connection>,
+        attempt_timeout: Duration,
+    ) -> Arc<LoginAttempt> {
+        let mut latest = self.latest();
+        latest.take_if(|attempt| matches!(*attempt.result.borrow(), Some(Err(_))));
+        Arc::clone(latest.get_or_insert_with(|| {
+            let (result, mut task) = (watch::Sender::default(), JoinSet::new());
+            let (channel, connection) = (Arc::clone(channel), Arc::clone(connection));
+            let (auth, publisher) = (self.auth.clone(), result.clone());
+            task.spawn(async move {
+                let login = channel.supervise(&connection, attempt_timeout, Box::pin(authenticate(&connection, auth)));
+                let token = tokio::time::timeout(LOGIN_LIMIT, login).await;
+                publisher.send_replace(Some(token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)))));
+            });
+            Arc::new(LoginAttempt { result, _task: task })
+        }))
+    }
+
+    pub(super) fn is_pending(&self) -> bool {
+        self.latest().as_ref().is_some_and(|attempt| attempt.result.borrow().is_none())
+    }
+
+    /// Forgets a token that etcd has refused, unless another call has replaced it.
+    pub(super) fn on_refused(&self, refused: &Arc<LoginAttempt>) {
+        self.latest().take_if(|latest| Arc::ptr_eq(latest, refused));
+    }
+
+    pub(super) fn forget(&self) {
+        *self.latest() = None;
+    }
+
+    fn latest(&self) -> MutexGuard<'_, Option<Arc<LoginAttempt>>> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl LoginAttempt {
+    pub(super) async fn token(&self) -> Result<Token, CallError> {
+        wait_for_some(&self.result).await
+    }
+}
+
+async fn authenticate(connection: &Arc<Connection>, auth: AuthConfig) -> Result<Token, CallError> {
+    let password = current_password(auth.password).await?;
+    let mut client = connection.anonymous_client().await?.auth_client();
+    match client.authenticate(auth.user, password).await {
+        Ok(response) => {
+            let mut token = HeaderValue::from_str(response.token())
+                .map_err(|_invalid| call_error(CallErrorKind::Other, "etcd sent an invalid token"))?;
+            token.set_sensitive(true);
+            Ok(Some(token))
+        }
+        Err(error) if is_auth_disabled(&error) => Ok(None),
+        Err(error) => Err(connection.on_failure(from_client_error(&error))),
+    }
+}

@@ -1,0 +1,85 @@
+//! A connection with a token, for one call, one stream or one watch.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_client::Client;
+use futures_util::{FutureExt as _, TryFutureExt as _};
+use hyper::header::HeaderValue;
+use hyper::{Request, Response, StatusCode};
+use tonic::body::Body;
+use tower::service_fn;
+
+use super::channel::Channel;
+use super::connection::{Connection, PING_ATTEMPT_TIMEOUT, Service, client_of};
+use super::error::{TransportFailure, call_error};
+use super::login::LoginAttempt;
+use super::second_tries::SecondTries;
+use crate::election::etcd::{CallError, CallErrorKind};
+
+#[derive(Clone)]
+pub(super) struct Session {
+    pub(super) channel: Arc<Channel>,
+    pub(super) connection: Arc<Connection>,
+    pub(super) token: Option<HeaderValue>,
+    /// Where the token is from.
+    pub(super) login: Option<Arc<LoginAttempt>>,
+    pub(super) attempt_timeout: Duration,
+    /// `None` if the caller decides when to give up.
+    pub(super) second_tries: Option<Arc<SecondTries>>,
+}
+
+impl Session {
+    pub(super) async fn client(&self) -> Result<Client, CallError> {
+        client_of(self.service()).await
+    }
+
+    pub(super) fn service(&self) -> Service {
+        let session = Arc::new(self.clone());
+        Service::new(service_fn(move |request| Arc::clone(&session).send(request).boxed().map_err(TransportFailure)))
+    }
+
+    async fn send(self: Arc<Self>, mut request: Request<Body>) -> Result<Response<Body>, CallError> {
+        if let Some(token) = &self.token {
+            request.headers_mut().insert("token", token.clone());
+        }
+        let (uri, response) = (request.uri().clone(), self.connection.send(request));
+        match &self.second_tries {
+            Some(tries) => tries.wait_for_response(self.attempt_timeout, uri.path(), response).await,
+            None => response.await,
+        }
+    }
+
+    /// See [`Channel::supervise`].
+    pub(super) fn supervise<T>(
+        &self,
+        response: impl Future<Output = Result<T, CallError>>,
+    ) -> impl Future<Output = Result<T, CallError>> {
+        // Boxed, because each future around this one would have another copy of it.
+        self.channel.supervise(&self.connection, self.attempt_timeout, Box::pin(response))
+    }
+
+    /// Waits until streams must end. After its GOAWAY, etcd 3.6 serves nobody, and waits up to 7 s for open streams.
+    pub(super) async fn end_of_streams(&self) -> CallError {
+        tokio::select! {
+            () = self.connection.closed() => call_error(CallErrorKind::Unavailable, "connection closed"),
+            error = self.connection.abandoned() => error,
+        }
+    }
+
+    /// Waits until watches must end. Only a ping shows that a watch may be missing events, and a new watch costs little.
+    pub(super) async fn end_of_watches(&self) -> CallError {
+        tokio::select! {
+            error = self.end_of_streams() => error,
+            () = self.connection.ping_overdue() => {
+                self.channel.replace_if_silent(&self.connection, PING_ATTEMPT_TIMEOUT);
+                call_error(CallErrorKind::Timeout, "no answer to a ping in time")
+            }
+        }
+    }
+
+    /// Reads one of the pages that etcd serves over HTTP. `None` if that fails.
+    pub(super) async fn page(&self, path: &str) -> Option<(StatusCode, Vec<u8>)> {
+        Box::pin(self.channel.dialler.page(self.connection.peer()?, path)).await
+    }
+}

@@ -1,0 +1,89 @@
+//! The whole program as a client of etcd.
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::{env, fs};
+
+use anyhow::{Result, ensure};
+use support::etcd::{ClientTls, EtcdCluster, EtcdOptions};
+use support::{Process, SidecarOptions};
+
+use crate::harness::metric;
+
+/// The flags with which the program reaches one etcd.
+pub struct Program {
+    pub endpoints: Vec<String>,
+    credentials: Vec<String>,
+}
+
+/// `BELLWETHER_BIN` names another build, to compare figures.
+fn binary() -> PathBuf {
+    env::var_os("BELLWETHER_BIN").map_or_else(|| env!("CARGO_BIN_EXE_bellwether").into(), PathBuf::from)
+}
+
+impl Program {
+    pub const fn new(endpoints: Vec<String>) -> Self {
+        Self { endpoints, credentials: Vec::new() }
+    }
+
+    /// Starts an etcd that requires a login.
+    pub async fn with_users(options: EtcdOptions) -> Result<(EtcdCluster, Self)> {
+        let has_tls = !matches!(options.tls, ClientTls::Off);
+        let mut etcd = EtcdCluster::start(options).await?;
+        etcd.add_user("web", "secret", "/bellwether/").await?;
+        etcd.enable_auth().await?;
+        let password = etcd.path("password");
+        fs::write(&password, "secret")?;
+        let mut credentials = vec!["--etcd-user=web".into(), format!("--etcd-password-file={}", password.display())];
+        credentials.extend(has_tls.then(|| format!("--etcd-ca-file={}", etcd.ca_file().display())));
+        let endpoints = etcd.endpoints();
+        Ok((etcd, Self { endpoints, credentials }))
+    }
+
+    pub fn sidecar(&self, identity: &str) -> SidecarOptions {
+        SidecarOptions {
+            arguments: self.credentials.clone(),
+            ..SidecarOptions::new(binary(), identity, &self.endpoints)
+        }
+    }
+
+    pub fn start(&self, subcommand: &str, arguments: &[&str]) -> Result<Process> {
+        let mut command = Command::new(binary());
+        command.args([subcommand, "--election", "test", "--etcd-endpoints", &self.endpoints.join(",")]);
+        command.args(&self.credentials).args(arguments).stdin(Stdio::null());
+        Process::spawn(command)
+    }
+
+    /// Runs a job, which must succeed.
+    pub fn once(&self, job: &str) -> Result<()> {
+        self.run_command("once", &[job, "--every", "1h"])
+    }
+
+    /// Runs a command under a named lock, which must succeed.
+    pub fn lock(&self, name: &str) -> Result<()> {
+        self.run_command("lock", &[name])
+    }
+
+    pub fn status(&self) -> Result<()> {
+        let status = self.start("status", &[])?.wait_exit()?;
+        ensure!(status.success(), "status: {status}");
+        Ok(())
+    }
+
+    /// The command has an exit code of its own, because a job that is skipped exits with 0.
+    fn run_command(&self, subcommand: &str, arguments: &[&str]) -> Result<()> {
+        let status = self.start(subcommand, &[arguments, &["--", "sh", "-c", "exit 42"]].concat())?.wait_exit()?;
+        ensure!(status.code() == Some(42), "{subcommand} has not run its command: {status}");
+        Ok(())
+    }
+}
+
+/// With etcd's default cost of a login, which the other tests lower.
+pub fn with_costly_logins() -> EtcdOptions {
+    EtcdOptions { arguments: vec!["--bcrypt-cost=10".into()], ..EtcdOptions::default() }
+}
+
+/// How many logins the first member has received since its start.
+pub async fn logins(etcd: &EtcdCluster) -> Result<u64> {
+    metric(etcd, "grpc_server_started_total", "Authenticate").await
+}
