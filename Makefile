@@ -104,8 +104,11 @@ check: ## Run the quick checks in five minutes: formatting, clippy, tests of the
 test: ## Run the main tests, against a real etcd, PostgreSQL and API server; the last line is the total. ARGS also selects slow tests
 	@$(SERVERS) scripts/test.sh $(or $(ARGS),--part main)
 
+# The tests of etcd's restarts also run on 3.6, which stops differently from Debian's 3.4.
+ETCD_RESTARTS = binary(etcd) & test(restart) | test(/^(etcd_gone|members)::/)
 .PHONY: test-slow
 test-slow: ## Run the other tests: real Kubernetes nodes, chart upgrades, client packages, examples, failovers of the stores
+	@$(if $(ARGS),,ETCD=etcd-3.6 scripts/test.sh --test etcd --test faults -E '$(ETCD_RESTARTS)')
 	@$(SERVERS) scripts/test.sh $(or $(ARGS),--part slow)
 
 .PHONY: soak
