@@ -48,10 +48,15 @@ impl Program {
     }
 
     pub fn start(&self, subcommand: &str, arguments: &[&str]) -> Result<Process> {
+        Process::spawn(self.command(subcommand, arguments))
+    }
+
+    fn command(&self, subcommand: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new(binary());
+        command.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
         command.args([subcommand, "--election", "test", "--etcd-endpoints", &self.endpoints.join(",")]);
         command.args(&self.credentials).args(arguments).stdin(Stdio::null());
-        Process::spawn(command)
+        command
     }
 
     /// Runs a job, which must succeed.
@@ -65,8 +70,8 @@ impl Program {
     }
 
     pub fn status(&self) -> Result<()> {
-        let status = self.start("status", &[])?.wait_exit()?;
-        ensure!(status.success(), "status: {status}");
+        let said = support::tools::run_command(self.command("status", &[]), "")?;
+        ensure!(!said.contains("cannot be read"), "{said}");
         Ok(())
     }
 

@@ -28,6 +28,13 @@ const REDIAL_PERIOD: Duration = Duration::from_secs(3);
 /// login can be, the check succeeds and no spare connection is made.
 const HEAD_START_DIVISOR: u32 = 10;
 
+/// A login is lost with its connection. While etcd checks many passwords, its response times differ by this factor.
+/// A healthy etcd responds in milliseconds, so a dead connection to it is still left soon.
+const LOGIN_LEAD_FACTOR: u32 = 30;
+
+/// A caller near its deadline can have any attempt timeout, which must not cause a flood of connections.
+const SILENCE_MIN: Duration = Duration::from_millis(50);
+
 type HealthCheck = BoxFuture<'static, bool>;
 
 pub(super) struct Channel {
@@ -90,7 +97,7 @@ impl Channel {
     ) -> Result<T, CallError> {
         let notice_silence = async {
             loop {
-                let overdue_after = connection.response_time().overdue_after(attempt_timeout);
+                let overdue_after = connection.response_time().overdue_after(attempt_timeout).max(SILENCE_MIN);
                 let until_check = overdue_after.saturating_sub(overdue_after / HEAD_START_DIVISOR);
                 if timeout(until_check, connection.next_response()).await.is_err() {
                     self.replace_if_silent(connection, overdue_after);
@@ -121,9 +128,8 @@ impl Channel {
                 _ = &mut check => {}
                 // These may be the headers of the check, whose trailers show whether the member has a leader.
                 () = response => drop(timeout(overdue_after / HEAD_START_DIVISOR, check).await),
-                () = sleep(CONNECT_LIMIT) => {}
-                spare = healthy_spare(&dialler, overdue_after) => {
-                    if let Some(channel) = channel.upgrade() {
+                spare = better_spare(&dialler, &silent, overdue_after) => {
+                    if let Some((channel, spare)) = channel.upgrade().zip(spare) {
                         channel.replace(&silent, spare).await;
                     }
                 }
@@ -159,6 +165,20 @@ impl State {
     }
 }
 
+/// Returns a healthy connection once it is clearly ahead of `silent`. A server that is busy, or was paused, serves its
+/// connections in any order.
+async fn better_spare(dialler: &Arc<Dialler>, silent: &Connection, period: Duration) -> Option<Arc<Connection>> {
+    let spare = timeout(CONNECT_LIMIT, healthy_spare(dialler, period)).await.ok()?;
+    let expected = spare.response_time().expected_max();
+    let lead = if silent.is_logging_in() {
+        (expected.max(silent.response_time().expected_max()) * LOGIN_LEAD_FACTOR).min(CONNECT_LIMIT)
+    } else {
+        expected.min(period)
+    };
+    sleep(lead).await;
+    Some(spare)
+}
+
 /// Opens a connection in each `period`, so one that hangs blocks no other. The oldest has all the time that connecting
 /// may take, and the others have four periods. So at most six are open.
 async fn healthy_spare(dialler: &Arc<Dialler>, period: Duration) -> Arc<Connection> {
@@ -174,8 +194,6 @@ async fn healthy_spare(dialler: &Arc<Dialler>, period: Duration) -> Arc<Connecti
             }
             Some(checked) = spares.next() => {
                 if let Some(spare) = checked {
-                    // A server that is busy, or was paused, serves its connections in any order.
-                    sleep(spare.response_time().expected_max().min(period)).await;
                     return spare;
                 }
             }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -21,13 +22,25 @@ pub(super) struct Cluster {
     pub(super) config: EtcdConfig,
     /// One for each endpoint, or none without a user.
     logins: Vec<Arc<Login>>,
+    surveyed: Arc<AtomicUsize>,
 }
 
 impl Cluster {
     pub(super) fn new(config: EtcdConfig) -> Self {
         let logins =
             config.endpoints.iter().filter_map(|_| config.auth.clone()).map(Login::new).map(Arc::new).collect();
-        Self { config, logins }
+        Self { config, logins, surveyed: Arc::default() }
+    }
+
+    /// The place of the endpoint that has served the last survey. A new pool begins there, so it needs no further login,
+    /// and does not wait for a member that the survey has left.
+    pub(super) fn surveyed(&self) -> usize {
+        self.surveyed.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn note_surveyed(&self, endpoint: &Endpoint) {
+        let place = self.config.endpoints.iter().position(|url| url == endpoint.url());
+        self.surveyed.store(place.expect("the endpoint is of this cluster"), Ordering::Relaxed);
     }
 
     /// Reads the files, and creates the endpoints in their configured order. They have connections of their own.

@@ -46,6 +46,7 @@ pub(super) struct Connection {
     /// Why nobody should wait for this connection any longer.
     abandoned: watch::Sender<Option<CallError>>,
     has_no_leader: AtomicBool,
+    is_logging_in: AtomicBool,
     /// Whether a probe has shown that the server can hold locks.
     can_hold_locks: AtomicBool,
     _task: JoinSet<()>,
@@ -84,6 +85,7 @@ impl Connection {
             abandoned: watch::Sender::default(),
             has_no_leader: AtomicBool::new(false),
             can_hold_locks: AtomicBool::new(false),
+            is_logging_in: AtomicBool::new(false),
             _task: task,
         })
     }
@@ -190,6 +192,14 @@ impl Connection {
 
     pub(super) fn has_no_leader(&self) -> bool {
         self.has_no_leader.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_logging_in(&self, is_logging_in: bool) {
+        self.is_logging_in.store(is_logging_in, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_logging_in(&self) -> bool {
+        self.is_logging_in.load(Ordering::Relaxed)
     }
 
     pub(super) fn note_can_hold_locks(&self) {

@@ -55,6 +55,7 @@ impl Login {
             task.spawn(async move {
                 let login = channel.supervise(&connection, attempt_timeout, Box::pin(authenticate(&connection, auth)));
                 let token = tokio::time::timeout(LOGIN_LIMIT, login).await;
+                connection.set_logging_in(false);
                 publisher.send_replace(Some(token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)))));
             });
             Arc::new(LoginAttempt { result, _task: task })
@@ -88,6 +89,8 @@ impl LoginAttempt {
 async fn authenticate(connection: &Arc<Connection>, auth: AuthConfig) -> Result<Token, CallError> {
     let password = current_password(auth.password).await?;
     let mut client = connection.anonymous_client().await?.auth_client();
+    connection.connected().await?;
+    connection.set_logging_in(true);
     match client.authenticate(auth.user, password).await {
         Ok(response) => {
             let mut token = HeaderValue::from_str(response.token())

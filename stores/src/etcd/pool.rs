@@ -52,7 +52,7 @@ impl Endpoints {
 
 impl Pool {
     pub(super) fn new(cluster: &Cluster) -> Self {
-        Self { cluster: cluster.clone(), endpoints: Mutex::new(None), in_use: watch::Sender::new(0) }
+        Self { cluster: cluster.clone(), endpoints: Mutex::new(None), in_use: watch::Sender::new(cluster.surveyed()) }
     }
 
     pub(super) const fn size(&self) -> usize {

@@ -73,6 +73,7 @@ impl KeySurveyor {
             };
             match read {
                 Ok(survey) => {
+                    cluster.note_surveyed(&endpoints[0]);
                     if warnings.is_none() {
                         let version = ask_version(&endpoints[0], *timeout).await.ok().flatten();
                         let problem = |version: String| Some(format!("etcd {version}: {}", known_problem(&version)?));
