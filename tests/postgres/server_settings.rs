@@ -82,3 +82,25 @@ fn elections_jobs_locks_shards_and_status_work_with_unusual_settings_also_behind
     assert!(second.wait_until_leading()? > term);
     post(&second, "/shards/tenants?owner=b&of=1", 200, "\"term\"")
 }
+
+#[test]
+fn a_claim_waits_for_the_disk_although_the_role_does_not_and_a_release_does_not_wait() -> Result<()> {
+    let server = Postgres::start()?;
+    let pooler = PgBouncer::start(&server, PoolMode::Transaction)?;
+    assert_eq!(LockRun::start(lock(&server.url(), "true"))?.end()?.0, Some(0));
+    server.sql(&format!(
+        "ALTER ROLE {USER} SET synchronous_commit = off; CREATE TABLE commits (how text); GRANT ALL ON commits TO {USER};
+         CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+           INSERT INTO commits SELECT TG_OP || ' ' || current_setting('synchronous_commit')
+             WHERE coalesce(NEW.job, OLD.job) = 'migrate/0';
+           RETURN NULL;
+         END $$;
+         CREATE CONSTRAINT TRIGGER note AFTER INSERT OR DELETE ON bellwether INITIALLY DEFERRED
+           FOR EACH ROW EXECUTE FUNCTION note()"
+    ))?;
+    for url in [server.url(), pooler.url()] {
+        assert_eq!(LockRun::start(lock(&url, "true"))?.end()?.0, Some(0));
+    }
+    assert_eq!(server.sql("SELECT DISTINCT how FROM commits ORDER BY how")?, "DELETE off\nINSERT on");
+    Ok(())
+}

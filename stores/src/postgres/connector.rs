@@ -1,6 +1,6 @@
 //! Keeps one connection to the primary. The search for a new one outlives the calls that wait for it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bellwether_core::response_time::response_limit;
@@ -46,7 +46,8 @@ pub(super) struct Connector {
 #[derive(Default)]
 struct State {
     current: Option<InUse>,
-    /// The position of the host of the last connection.
+    /// The last connection that was made, also if it is closed by now, and the position of its host.
+    newest: Weak<Primary>,
     host: usize,
     /// Beside a current connection, this is the second try.
     search: Option<(Arc<Search>, Background<Option<Connected>>)>,
@@ -96,11 +97,15 @@ impl Connector {
 
     /// The second try of an overdue request. Returns whether a newer connection has taken the place of `overdue`.
     pub(super) async fn replace(self: &Arc<Self>, overdue: &Arc<Primary>) -> bool {
-        if self.current().is_some_and(|current| !Arc::ptr_eq(&current, overdue)) {
+        if self.is_replaced(overdue) {
             return true;
         }
         let Ok(search) = self.search() else { return false };
         matches!(search.await, Some(Ok(_)))
+    }
+
+    pub(super) fn is_replaced(&self, primary: &Arc<Primary>) -> bool {
+        self.state().newest.as_ptr() != Arc::as_ptr(primary)
     }
 
     /// Another connection to the host that answered last.
@@ -221,7 +226,7 @@ impl Connector {
             // A name must be the same key for all processes, whatever other text they have sent.
             LinkUse::Session | LinkUse::Locks => primary.session.send_only_ascii(),
         }
-        state.host = primary.host;
+        (state.newest, state.host) = (Arc::downgrade(&primary), primary.host);
         state.current =
             Some(InUse { primary: Arc::clone(&primary), last_response: clock::now().boot, silent_since: None });
         Ok(primary)

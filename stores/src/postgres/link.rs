@@ -43,12 +43,17 @@ impl Link {
         attempt_timeout: Duration,
     ) -> Result<Vec<Answer<R>>, PostgresError> {
         let is_write = ["INSERT INTO ", "UPDATE ", "DELETE FROM "].iter().any(|command| sql.contains(command));
+        let is_job = self.connector.purpose == LinkUse::Jobs;
         // Only a lost write of a job can make something happen twice.
-        let commit = if self.connector.purpose == LinkUse::Jobs { ALWAYS_REPLICATED } else { AS_APPLICATION };
+        let commit = if is_job { ALWAYS_REPLICATED } else { AS_APPLICATION };
         let primary = self.connector.connection(attempt_timeout).await?;
         let sql = sql.replacen(COMMIT, commit, 1).replace(TABLE, &primary.table.name);
         let request = async {
             let rows = primary.session.run(&sql, values, attempt_timeout).await?;
+            // Jobs take the server of the latest response for the primary, so a former one must not respond later.
+            if is_job && self.connector.is_replaced(&primary) {
+                return Err(PostgresError::passing("the response came after its connection had been replaced"));
+            }
             rows.iter().map(|row| Answer::parse(row)?.ok_or_else(|| PostgresError::passing(NOT_PRIMARY))).collect()
         };
         self.wait(if is_write { &self.writes } else { &self.reads }, &primary, request.boxed(), attempt_timeout).await
