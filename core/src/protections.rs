@@ -36,6 +36,8 @@ pub enum Protection {
     NoOwnKeyWait,
     /// A process that resumes a term answers an owner at once, although another one may have a valid answer.
     NoInheritedOwner,
+    /// A request is given up at the attempt timeout.
+    NoLateResponses,
 
     /// Candidates claim in the order of their registration, whatever the revision of their pods.
     NoRevisionOrder,

@@ -6,10 +6,13 @@
 
 use std::time::Duration;
 
+use crate::protections::Protection;
+use crate::timings::Timings;
+
 /// When a request is given up although nothing has overtaken it. With the default timings this is 10 s, and a renewal
 /// that takes longer than 7 s comes too late anyway.
-pub const fn response_limit(attempt_timeout: Duration) -> Duration {
-    attempt_timeout.saturating_mul(4)
+pub fn response_limit(attempt_timeout: Duration) -> Duration {
+    if Protection::NoLateResponses.is_off() { attempt_timeout } else { attempt_timeout.saturating_mul(4) }
 }
 
 /// How long the last request had to wait. A store that stays slow thus gets no second tries, which would add to its load.
@@ -31,5 +34,23 @@ impl ResponseTime {
     pub fn overdue_after(self, attempt_timeout: Duration) -> Duration {
         let latest = response_limit(attempt_timeout).saturating_sub(attempt_timeout);
         self.expected_max().min(latest).max(attempt_timeout)
+    }
+
+    /// How long a renewal or a release may take. In etcd a renewal has two round trips. Elsewhere a write may have to
+    /// wait for the one before it, or be repeated after a conflict.
+    pub(crate) fn of_two_round_trips(self) -> Duration {
+        self.expected_max().saturating_mul(2)
+    }
+
+    /// A leader renews early if the renewal might otherwise end after its right, but at most twice as often as usual.
+    pub(crate) fn renewal_interval(self, timings: &Timings) -> Duration {
+        let right = timings.lease_ttl().saturating_sub(timings.safety_margin() + timings.stop_time());
+        let usual = timings.keepalive_interval();
+        right.saturating_sub(self.of_two_round_trips()).clamp(usual / 2, usual)
+    }
+
+    /// How long a process that ends tries to release its lock.
+    pub(crate) fn last_release_time(self, timings: &Timings) -> Duration {
+        timings.last_release_time().max(self.of_two_round_trips().min(response_limit(timings.attempt_timeout())))
     }
 }

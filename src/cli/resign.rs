@@ -8,7 +8,7 @@ use super::ask::{HttpAnswer, ask};
 use super::exit::Exit;
 use super::output::{no_answer, print, print_error};
 use crate::api::{COOLDOWN_DEFAULT, parse_cooldown};
-use crate::election::SUCCESSOR_CHECK_TIMEOUT;
+use crate::election::SUCCESSOR_CHECK_TIMEOUT_MAX;
 use crate::input::{ConfigFault, Faults, Flag, HumanDuration, Takes, check_identity, flags};
 use crate::settings::ApiAddress;
 use crate::settings::client::{ApiFlags, TimeoutFlags};
@@ -57,7 +57,7 @@ pub async fn run(flags: &ResignFlags) -> Result<Exit, Vec<ConfigFault>> {
     if let Some(to) = &to {
         path.push_str("&to=");
         path.extend(form_urlencoded::byte_serialize(to.as_bytes()));
-        timeout += SUCCESSOR_CHECK_TIMEOUT;
+        timeout += SUCCESSOR_CHECK_TIMEOUT_MAX;
     }
     Ok(match ask(&address, Method::POST, &path, timeout).await {
         Ok(answer) if flags.if_leader.is_set() && answer.status == StatusCode::CONFLICT => {

@@ -14,6 +14,7 @@ use super::settings::{LockKind, Memory, Settings};
 use super::term_log::TermLog;
 use super::view::{CandidateView, EndpointView, KnownLeader, StoreContact};
 use crate::ids::{Address, Identity};
+use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
 
 /// The lock of a candidate.
@@ -159,6 +160,10 @@ impl Lock {
     /// When the newest request was sent that has had a response.
     pub(super) const fn last_round_trip(&self) -> Option<Instant> {
         dispatch!(self, lock => lock.last_round_trip())
+    }
+
+    pub(super) const fn response_time(&self) -> ResponseTime {
+        dispatch!(self, lock => lock.response_time)
     }
 
     /// Whether the store answers.

@@ -44,7 +44,7 @@ pub use record::{
     RecordWrite, STANDBYS_MAX, SharedRecord,
 };
 pub use settings::{AppHealthCheck, Held, LockKind, Memory, Participation, Recovery, Settings};
-pub use succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT};
+pub use succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT_MAX};
 pub use term_end::{Leaderless, TermEnd};
 pub use view::{
     CandidateView, DeputyState, DeputyView, EndpointHealth, EndpointView, KnownLeader, Lead, PublicState,

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::readiness::Readiness;
 use crate::ids::{Identity, Priority, Term};
 use crate::protections::Protection;
+use crate::response_time::ResponseTime;
 
 /// How long the other candidates leave a free lock to the successor. A claim takes milliseconds, so after this time the
 /// successor has most likely died.
@@ -19,6 +20,13 @@ pub(super) fn successor_timeout() -> Duration {
 
 /// How long a leader tries to find out whether a candidate can lead. A standby without a watch reads once a second.
 pub const SUCCESSOR_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same with a slow store. An operator waits for the result.
+pub const SUCCESSOR_CHECK_TIMEOUT_MAX: Duration = Duration::from_secs(20);
+
+/// In PostgreSQL, the invitation and the acceptance each take a write, a notification and a read.
+pub(super) fn successor_check_timeout(response_time: ResponseTime) -> Duration {
+    response_time.expected_max().saturating_mul(6).clamp(SUCCESSOR_CHECK_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT_MAX)
+}
 
 /// The progress of a handover, as far as the lock must know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,12 +86,10 @@ impl HandoverRefusal {
             Self::NotInLine => format!("{to} is not in line; {CAUSES}. In a queue, a Job's pod is never in line"),
             Self::NotNext(next) => format!("in a queue only the next in line can take over, and that is {next}"),
             Self::NotAccepted => format!(
-                "{to} has not accepted within {SUCCESSOR_CHECK_TIMEOUT:?}; it or this sidecar is cut off from the store, it has \
+                "{to} has not accepted in time; it or this sidecar is cut off from the store, it has \
                  died, it waits after a deletion in the store or for the end of its earlier work, {CAUSES}"
             ),
-            Self::NoAnswer => {
-                format!("etcd has not shown the candidates within {SUCCESSOR_CHECK_TIMEOUT:?}; try again")
-            }
+            Self::NoAnswer => "etcd has not shown the candidates in time; try again".to_owned(),
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::api::query::{bad_request, query_pairs, truncated};
 use crate::api::refusal::{Refusal, json};
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
-use crate::election::{Event, HandoverRefusal, NotLeading, SUCCESSOR_CHECK_TIMEOUT, View};
+use crate::election::{Event, HandoverRefusal, NotLeading, SUCCESSOR_CHECK_TIMEOUT_MAX, View};
 use crate::ids::{Identity, Term};
 use crate::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
 use crate::timestamps::millis;
@@ -45,7 +45,7 @@ pub fn parse_cooldown(text: &str) -> Result<Duration, FaultPhrase> {
 }
 
 /// The candidate answers within its own limit. The rest is for a driver that is busy or has stopped.
-const ANSWER_TIMEOUT: Duration = SUCCESSOR_CHECK_TIMEOUT.saturating_add(Duration::from_secs(1));
+const ANSWER_TIMEOUT: Duration = SUCCESSOR_CHECK_TIMEOUT_MAX.saturating_add(Duration::from_secs(1));
 
 #[derive(Serialize)]
 struct ResigningBody<'a> {

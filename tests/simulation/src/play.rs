@@ -7,7 +7,7 @@ use crate::lease::Kubernetes;
 use crate::random::SeededRandom;
 use crate::row::Rows;
 use crate::scenario::{Control, FaultProfile, Lock, RunOutcome, Scenario, Simulated, name_of};
-use crate::world::Store;
+use crate::world::{Store, World};
 use crate::{locks, once};
 
 /// Plays a scenario.
@@ -27,6 +27,9 @@ pub fn run(scenario: &Scenario) -> RunOutcome {
 
 fn play<S: Store>(scenario: &Scenario) -> RunOutcome {
     use FaultProfile::{Deputies, Successors};
+    if scenario.profile == FaultProfile::Slow {
+        return World::<S>::play_slow_store(scenario);
+    }
     let has_deputies = scenario.profile == Deputies;
     let profile =
         if has_deputies { other_profile(scenario, "weather of deputies", Deputies) } else { scenario.profile };
@@ -49,9 +52,10 @@ fn play<S: Store>(scenario: &Scenario) -> RunOutcome {
 /// would play other faults.
 fn other_profile(scenario: &Scenario, purpose: &str, adding: FaultProfile) -> FaultProfile {
     let mut others = scenario.lock.profiles();
-    // `updates` and `overload` limit the number of handovers, or the time without a leader.
+    // `updates`, `overload` and `slow` limit the number of handovers, or the time without a leader.
     others.retain(|profile| {
-        ![adding, FaultProfile::Deputies, FaultProfile::Updates, FaultProfile::Overload].contains(profile)
+        ![adding, FaultProfile::Deputies, FaultProfile::Updates, FaultProfile::Overload, FaultProfile::Slow]
+            .contains(profile)
     });
     SeededRandom::of(scenario.seed, purpose).pick(&others)
 }

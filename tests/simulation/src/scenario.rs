@@ -123,6 +123,8 @@ pub enum FaultProfile {
     Successors,
     /// Not with a queue or a file: the faults of another profile, and leaders with a deputy that may release for them.
     Deputies,
+    /// No other fault than that every response is late. The work must go on.
+    Slow,
     /// Only for jobs: a year of one crontab, with two changes of the clock.
     Year,
 }

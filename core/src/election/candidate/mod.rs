@@ -167,6 +167,7 @@ impl Candidate {
     }
 
     fn note_input(&mut self, now: ClockReading) {
+        self.leadership.on_response_time(self.lock.response_time());
         let lacks_store = self.view.contact == StoreContact::Unreachable;
         self.lock.terms().on_input(now.boot, lacks_store, self.view.leads(now));
     }

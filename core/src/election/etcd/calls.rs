@@ -51,7 +51,7 @@ pub struct Request {
     pub id: OpId,
     /// The only endpoint this request may go to.
     pub endpoint: EndpointId,
-    /// After this time the adapter gives up and reports a timeout. The core may stop waiting earlier.
+    /// The attempt timeout. The adapter waits for the response as [`crate::response_time`] says.
     pub timeout: Duration,
     /// In a queue: the lease after which my key is named. The key keeps its name in a move.
     pub queued: Option<LeaseId>,

@@ -12,7 +12,9 @@ use crate::time::ClockReading;
 
 impl EtcdLock {
     pub(super) fn on_answered(&mut self, now: ClockReading, id: OpId, result: Result<Answer, CallError>) {
-        if let Some((purpose, sent)) = self.direct.finish(id) {
+        if let Some((purpose, sent)) =
+            self.direct.finish(id, result.as_ref().is_err_and(|error| error.kind == CallErrorKind::Timeout))
+        {
             self.on_direct_answer(now, purpose, &sent, result);
         } else if self.is_awaiting_confirm(id) {
             self.on_confirm_answered(now, id, result);
@@ -54,6 +56,7 @@ impl EtcdLock {
             return;
         }
         self.contact.note_round_trip(sent.at.boot);
+        self.response_time.note(now.boot.since(sent.at.boot));
         let header = answer.header;
         if floor.is_some() {
             self.note_raft_term(now, sent.at.boot, header.raft_term);
@@ -171,8 +174,9 @@ impl EtcdLock {
     }
 
     pub(super) fn expire_requests(&mut self, now: ClockReading) {
-        for id in self.pending.overdue(now.boot, self.attempt_timeout()) {
-            self.on_request_failed(now, id, timeout_error());
+        let timeouts = self.timeouts();
+        for (endpoint, operation) in self.pending.expire(now.boot, &mut self.out.random, timeouts) {
+            self.note_failure(now, endpoint, operation, timeout_error());
         }
     }
 

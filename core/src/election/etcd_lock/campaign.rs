@@ -132,7 +132,7 @@ impl EtcdLock {
         // with the same lease. It is also false if the watch has already shown a later change of the key.
         if won && self.adoptable_lock().is_some_and(|lock| lock.create_revision == token) {
             self.confirm_by_claim(sent, header);
-            if self.held_lease().and_then(Lease::right).is_some_and(|right| !right.end().passed(now)) {
+            if self.has_time_to_renew(now) {
                 self.win(now, Term { epoch: self.settings.epoch, token }, Reason::Claimed);
                 return;
             }
@@ -148,6 +148,13 @@ impl EtcdLock {
         if let Some(keep_alive) = keep_alive.filter(|it| it.has_raft_term(header.raft_term) && self.counts(*it)) {
             self.extend_until(keep_alive);
         }
+    }
+
+    /// Whether the right outlasts the next renewal. With a slow etcd, the keep-alive before a claim may be too old for that,
+    /// and the work would be stopped as soon as it has started.
+    pub(super) fn has_time_to_renew(&self, now: ClockReading) -> bool {
+        let end = self.held_lease().and_then(Lease::right).map(|right| right.end());
+        end.is_some_and(|end| !end.passed(now) && end.remaining(now) > self.response_time.of_two_round_trips())
     }
 
     /// Makes this candidate the leader.

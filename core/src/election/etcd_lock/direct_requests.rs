@@ -1,8 +1,7 @@
 //! Requests in flight that are about one endpoint. They are not repeated on another one.
 
-use std::time::Duration;
-
 use super::pending_requests::SentRequest;
+use super::timeouts::Timeouts;
 use crate::ids::{EndpointId, OpId};
 use crate::time::Instant;
 
@@ -21,6 +20,8 @@ pub(super) enum Direct {
 #[derive(Clone, Debug, Default)]
 pub(super) struct DirectRequests {
     probes: Vec<SentRequest>,
+    /// Their responses still count. No other request is sent before the first one, so nothing else shows that etcd is slow.
+    overdue_probes: Vec<SentRequest>,
     store_checks: Vec<SentRequest>,
     mark: Option<SentRequest>,
 }
@@ -48,11 +49,20 @@ impl DirectRequests {
 
     /// The endpoint of the probe or check `id`, if its answer is still expected.
     pub(super) fn endpoint_of(&self, id: OpId) -> Option<EndpointId> {
-        self.probes.iter().chain(&self.store_checks).find(|sent| sent.id == id).map(|sent| sent.endpoint)
+        self.probes
+            .iter()
+            .chain(&self.overdue_probes)
+            .chain(&self.store_checks)
+            .find(|sent| sent.id == id)
+            .map(|sent| sent.endpoint)
     }
 
     /// Removes and returns the request `id`, if its answer is still expected.
-    pub(super) fn finish(&mut self, id: OpId) -> Option<(Direct, SentRequest)> {
+    pub(super) fn finish(&mut self, id: OpId, is_timeout: bool) -> Option<(Direct, SentRequest)> {
+        if let Some(sent) = self.overdue_probes.extract_if(.., |sent| sent.id == id).next() {
+            // Its timeout has been reported.
+            return (!is_timeout).then_some((Direct::Probe, sent));
+        }
         for (purpose, list) in [(Direct::Probe, &mut self.probes), (Direct::StoreCheck, &mut self.store_checks)] {
             if let Some(place) = list.iter().position(|sent| sent.id == id) {
                 return Some((purpose, list.swap_remove(place)));
@@ -62,14 +72,17 @@ impl DirectRequests {
     }
 
     /// Removes and returns the requests that have timed out.
-    pub(super) fn take_overdue(&mut self, now: Instant, timeout: Duration) -> Vec<(Direct, SentRequest)> {
-        let is_overdue = |sent: &mut SentRequest| now >= sent.at.boot.after(timeout);
-        let probes = self.probes.extract_if(.., is_overdue).map(|sent| (Direct::Probe, sent));
+    pub(super) fn take_overdue(&mut self, now: Instant, timeouts: Timeouts) -> Vec<(Direct, SentRequest)> {
+        let is_overdue = |sent: &mut SentRequest| now >= timeouts.overdue_at(sent.at.boot);
+        let probes: Vec<_> = self.probes.extract_if(.., is_overdue).collect();
+        self.overdue_probes.extend_from_slice(&probes);
+        self.overdue_probes.retain(|sent| now < timeouts.given_up_at(sent.at.boot));
+        let probes = probes.into_iter().map(|sent| (Direct::Probe, sent));
         probes.chain(self.store_checks.extract_if(.., is_overdue).map(|sent| (Direct::StoreCheck, sent))).collect()
     }
 
-    pub(super) fn deadline(&self, timeout: Duration) -> Option<Instant> {
-        self.probes.iter().chain(&self.store_checks).map(|sent| sent.at.boot.after(timeout)).min()
+    pub(super) fn deadline(&self, timeouts: Timeouts) -> Option<Instant> {
+        self.probes.iter().chain(&self.store_checks).map(|sent| timeouts.overdue_at(sent.at.boot)).min()
     }
 
     pub(super) fn give_up_check(&mut self, endpoint: EndpointId) {
@@ -82,5 +95,6 @@ impl DirectRequests {
 
     pub(super) fn give_up_probes(&mut self) {
         self.probes.clear();
+        self.overdue_probes.clear();
     }
 }

@@ -41,6 +41,7 @@ mod status;
 mod stores;
 mod successor;
 mod term_ends;
+mod timeouts;
 mod veto;
 mod watches;
 
@@ -55,6 +56,7 @@ use super::settings::{LockKind, Settings};
 use super::term_log::TermLog;
 use super::view::{CandidateView, EndpointView};
 use crate::ids::{EndpointId, Revision};
+use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
 use announcement::AnnouncementState;
 use campaign::Campaign;
@@ -80,6 +82,7 @@ use resume::Recovering;
 use stores::StoreComparison;
 use successor::KnownSuccessor;
 use term_ends::TermEnds;
+use timeouts::Timeouts;
 use veto::KnownVeto;
 use watches::Watches;
 
@@ -130,6 +133,8 @@ pub(super) struct EtcdLock {
     endpoints: EndpointPool,
     comparison: StoreComparison,
     contact: Contact,
+    /// Of the first response to a call. Probes do not count, because they also go to members that are not in use.
+    pub(super) response_time: ResponseTime,
     pending: PendingRequests,
     direct: DirectRequests,
     watches: Watches,
@@ -174,6 +179,7 @@ impl EtcdLock {
             endpoints,
             comparison: StoreComparison::new(now.boot),
             contact: Contact::default(),
+            response_time: ResponseTime::default(),
             pending: PendingRequests::default(),
             direct: DirectRequests::default(),
             watches: Watches::default(),
@@ -266,10 +272,10 @@ impl EtcdLock {
 
     /// When [`expire`](Self::expire) or [`advance`](Self::advance) is due next.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let attempt_timeout = self.attempt_timeout();
+        let timeouts = self.timeouts();
         [
-            self.held_lease().and_then(|lease| lease.renewals.deadline(attempt_timeout)),
-            self.pending.deadline(attempt_timeout),
+            self.held_lease().and_then(|lease| lease.renewals.deadline(timeouts, self.renewal_interval())),
+            self.pending.deadline(timeouts),
             self.probe_deadline(),
             self.comparison.absent_until(),
             self.observation_deadline(),
@@ -281,7 +287,7 @@ impl EtcdLock {
             self.deputy_deadline(),
             self.retirement_deadline(),
             self.release_state.deadline(),
-            self.contact.deadline(attempt_timeout),
+            self.contact.deadline(self.attempt_timeout()),
             self.recovery_deadline(),
         ]
         .into_iter()
@@ -314,6 +320,16 @@ impl EtcdLock {
         self.settings.timings.attempt_timeout()
     }
 
+    fn timeouts(&self) -> Timeouts {
+        Timeouts::new(self.attempt_timeout(), self.response_time)
+    }
+
+    /// Whether this candidate leaves an etcd that does not answer to the leaders, which have more to lose.
+    fn backs_off(&self) -> bool {
+        let is_urgent = !self.link.is_follower() || self.is_held() || self.is_resuming();
+        self.contact.is_unreachable() && !is_urgent
+    }
+
     fn lease_ttl(&self) -> Duration {
         self.settings.timings.lease_ttl()
     }
@@ -338,6 +354,8 @@ impl EtcdLock {
             floor: self.history.revision(),
             attempt_timeout: self.settings.timings.attempt_timeout(),
             hedge_delay: self.settings.timings.hedge_delay(),
+            expected_max: self.response_time.expected_max(),
+            backs_off: self.backs_off(),
             queued: self.queue_lease(),
             removals: self.removals(),
             endpoints: &self.endpoints,

@@ -179,7 +179,7 @@ impl EtcdLock {
 
     fn start_watches(&mut self, now: ClockReading) {
         let Some(endpoint) = self.endpoints.preferred() else { return };
-        let acknowledge_by = now.boot.after(self.attempt_timeout());
+        let acknowledge_by = self.timeouts().overdue_at(now.boot);
         let target = self.lock_watch_target();
         self.watches.close_unless(Watched::Lock, &target, &mut self.out);
         if let Some(at) = self.observed_lock.at() {

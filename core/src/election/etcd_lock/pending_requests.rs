@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use super::endpoints::EndpointPool;
 use super::removals::Removals;
+use super::timeouts::Timeouts;
 use crate::backoff::Backoff;
 use crate::election::effect::Effect;
 use crate::election::etcd::{Call, EtcdEffect, Operation, Request};
@@ -40,6 +41,8 @@ struct PendingRequest {
     call: Call,
     /// The requests in flight, at most two: the first, and the hedge on another endpoint.
     sent: Vec<SentRequest>,
+    /// Earlier requests whose responses still count.
+    overdue: Vec<SentRequest>,
     last_endpoint: Option<EndpointId>,
     /// When to send again: a hedge if one request is in flight, a retry if none is.
     resend_at: Option<Instant>,
@@ -52,6 +55,10 @@ pub(super) struct RequestSender<'a> {
     pub(super) floor: Revision,
     pub(super) attempt_timeout: Duration,
     pub(super) hedge_delay: Duration,
+    /// A response that takes no longer than this is no reason for a hedge.
+    pub(super) expected_max: Duration,
+    /// No hedges are sent.
+    pub(super) backs_off: bool,
     /// See [`Request::queued`].
     pub(super) queued: Option<LeaseId>,
     pub(super) removals: Removals,
@@ -115,6 +122,7 @@ impl PendingRequests {
         let mut request = PendingRequest {
             call,
             sent: Vec::with_capacity(2),
+            overdue: Vec::new(),
             last_endpoint: None,
             resend_at: None,
             backoff: Backoff::STORE,
@@ -143,23 +151,24 @@ impl PendingRequests {
     /// Ends the call to which the request `id` belongs. Returns the call and the request, or `None` if the call was
     /// given up.
     pub(super) fn finish(&mut self, id: OpId) -> Option<(Call, SentRequest)> {
-        let place = self.0.iter().position(|request| request.sent.iter().any(|sent| sent.id == id))?;
+        let place = self.0.iter().position(|request| request.find(id).is_some())?;
         let request = self.0.swap_remove(place);
-        let sent = request.sent.into_iter().find(|sent| sent.id == id).expect("its place was found by this id");
+        let sent = request.find(id).expect("its place was found by this id").clone();
         Some((sent.call.clone(), sent))
     }
 
     /// The endpoint of the request `id`, if its answer is still expected.
     pub(super) fn endpoint_of(&self, id: OpId) -> Option<EndpointId> {
-        self.sent().find(|sent| sent.id == id).map(|sent| sent.endpoint)
+        self.0.iter().find_map(|request| request.find(id)).map(|sent| sent.endpoint)
     }
 
     /// The lease to which the request `id` attaches a key, if its answer is still expected.
     pub(super) fn attached_lease(&self, id: OpId) -> Option<LeaseId> {
-        self.0.iter().find(|request| request.sent.iter().any(|sent| sent.id == id))?.call.attached_lease()
+        self.0.iter().find(|request| request.find(id).is_some())?.call.attached_lease()
     }
 
-    /// Notes that the request `id` failed. Its call is sent again. Returns the endpoint and the operation.
+    /// Notes that the request `id` failed. Its call is sent again. Returns the endpoint and the operation, unless the
+    /// request was overdue and has thus failed before.
     pub(super) fn note_failure(
         &mut self,
         now: ClockReading,
@@ -168,16 +177,26 @@ impl PendingRequests {
     ) -> Option<(EndpointId, Operation)> {
         let request = self.0.iter_mut().find(|request| request.sent.iter().any(|sent| sent.id == id))?;
         let place = request.sent.iter().position(|sent| sent.id == id).expect("the request was found by this id");
-        let sent = request.sent.swap_remove(place);
-        if request.sent.is_empty() {
-            request.resend_at = Some(now.boot.after(request.backoff.next_random(random)));
-        }
-        Some((sent.endpoint, request.call.operation()))
+        Some((request.take_failed(place, now.boot, random).endpoint, request.call.operation()))
     }
 
-    /// The requests that have timed out.
-    pub(super) fn overdue(&self, now: Instant, attempt_timeout: Duration) -> Vec<OpId> {
-        self.sent().filter(|sent| now >= sent.at.boot.after(attempt_timeout)).map(|sent| sent.id).collect()
+    /// The same for each request that has become overdue.
+    pub(super) fn expire(
+        &mut self,
+        now: Instant,
+        random: &mut Random,
+        timeouts: Timeouts,
+    ) -> Vec<(EndpointId, Operation)> {
+        let mut failures = Vec::new();
+        for request in &mut self.0 {
+            while let Some(place) = request.sent.iter().position(|sent| now >= timeouts.overdue_at(sent.at.boot)) {
+                let sent = request.take_failed(place, now, random);
+                failures.push((sent.endpoint, request.call.operation()));
+                request.overdue.push(sent);
+            }
+            request.overdue.retain(|sent| now < timeouts.given_up_at(sent.at.boot));
+        }
+        failures
     }
 
     /// Sends the hedges and retries that are due.
@@ -191,8 +210,8 @@ impl PendingRequests {
     }
 
     /// When the next hedge, retry or timeout is due.
-    pub(super) fn deadline(&self, attempt_timeout: Duration) -> Option<Instant> {
-        let overdue = self.sent().map(|sent| sent.at.boot.after(attempt_timeout));
+    pub(super) fn deadline(&self, timeouts: Timeouts) -> Option<Instant> {
+        let overdue = self.sent().map(|sent| timeouts.overdue_at(sent.at.boot));
         overdue.chain(self.0.iter().filter_map(|request| request.resend_at)).min()
     }
 
@@ -202,6 +221,17 @@ impl PendingRequests {
 }
 
 impl PendingRequest {
+    fn find(&self, id: OpId) -> Option<&SentRequest> {
+        self.sent.iter().chain(&self.overdue).find(|sent| sent.id == id)
+    }
+
+    fn take_failed(&mut self, place: usize, now: Instant, random: &mut Random) -> SentRequest {
+        if self.sent.len() == 1 {
+            self.resend_at = Some(now.after(self.backoff.next_random(random)));
+        }
+        self.sent.swap_remove(place)
+    }
+
     fn send(&mut self, sender: &mut RequestSender<'_>) {
         self.resend_at = None;
         let endpoint = match self.sent.first() {
@@ -220,8 +250,8 @@ impl PendingRequest {
         }
         self.last_endpoint = Some(endpoint);
         self.sent.push(sender.send(endpoint, self.call.clone()));
-        if self.sent.len() == 1 {
-            let hedge_delay = sender.hedge_delay_of(self.call.operation());
+        if self.sent.len() == 1 && !sender.backs_off {
+            let hedge_delay = sender.hedge_delay_of(self.call.operation()).max(sender.expected_max);
             self.resend_at = Some(sender.now.boot.after(hedge_delay));
         }
     }
@@ -232,10 +262,15 @@ impl PendingRequest {
 mod tests {
     use super::*;
     use crate::ids::ClusterId;
+    use crate::response_time::ResponseTime;
     use crate::time::WallTime;
 
     const TIMEOUT: Duration = Duration::from_secs(2);
     const HEDGE: Duration = Duration::from_millis(500);
+
+    fn timeouts() -> Timeouts {
+        Timeouts::new(TIMEOUT, ResponseTime::default())
+    }
 
     struct Fixture {
         pending: PendingRequests,
@@ -277,6 +312,8 @@ mod tests {
                 floor: Revision(5),
                 attempt_timeout: TIMEOUT,
                 hedge_delay: HEDGE,
+                expected_max: Duration::ZERO,
+                backs_off: false,
                 queued: None,
                 removals: Removals::All,
                 endpoints: &self.endpoints,
@@ -356,7 +393,7 @@ mod tests {
         fixture.request(revoke(1));
         fixture.pass(HEDGE);
         assert_eq!(fixture.send_due(), 0);
-        assert_eq!(fixture.pending.deadline(TIMEOUT), Some(Instant::from_nanos(0).after(TIMEOUT)));
+        assert_eq!(fixture.pending.deadline(timeouts()), Some(Instant::from_nanos(0).after(TIMEOUT)));
     }
 
     #[test]
@@ -369,7 +406,7 @@ mod tests {
             let now = fixture.now();
             let failed = fixture.pending.note_failure(now, &mut fixture.random, id);
             assert_eq!(failed, Some((EndpointId(0), Operation::Revoke)));
-            let again = fixture.pending.deadline(TIMEOUT).expect("the request will be retried");
+            let again = fixture.pending.deadline(timeouts()).expect("the request will be retried");
             let wait = again.since(fixture.now().boot);
             waits.push(wait);
             fixture.pass(wait);
@@ -397,8 +434,10 @@ mod tests {
         let mut fixture = Fixture::new(1);
         fixture.request(revoke(1));
         let just_before = Instant::from_nanos(0).after(TIMEOUT - Duration::from_nanos(1));
-        assert!(fixture.pending.overdue(just_before, TIMEOUT).is_empty());
-        assert_eq!(fixture.pending.overdue(Instant::from_nanos(0).after(TIMEOUT), TIMEOUT), [fixture.sent()[0].0]);
+        assert_eq!(fixture.pending.expire(just_before, &mut fixture.random, timeouts()), []);
+        let overdue = fixture.pending.expire(Instant::from_nanos(0).after(TIMEOUT), &mut fixture.random, timeouts());
+        assert_eq!(overdue, [(EndpointId(0), Operation::Revoke)]);
+        assert!(fixture.pending.finish(fixture.sent()[0].0).is_some(), "its response still counts");
     }
 
     #[test]
@@ -409,6 +448,6 @@ mod tests {
         fixture.pending.give_up(Operation::Revoke);
         assert!(!fixture.pending.is_pending(Operation::Revoke) && fixture.pending.is_pending(Operation::Confirm));
         fixture.pending.give_up_all();
-        assert_eq!(fixture.pending.deadline(TIMEOUT), None);
+        assert_eq!(fixture.pending.deadline(timeouts()), None);
     }
 }

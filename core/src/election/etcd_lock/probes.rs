@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::direct_requests::Direct;
 use super::pending_requests::SentRequest;
+use super::timeouts::Timeouts;
 use super::{EtcdLock, failure, timeout_error};
 use crate::election::effect::Effect;
 use crate::election::etcd::{Answer, Body, Call, CallError, EtcdEffect, Header, Operation, Request};
@@ -17,6 +18,10 @@ const PROBE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 impl EtcdLock {
     fn probe_timeout(&self) -> Duration {
         self.attempt_timeout().max(PROBE_TIMEOUT_MIN)
+    }
+
+    fn probe_timeouts(&self) -> Timeouts {
+        Timeouts::new(self.probe_timeout(), self.response_time)
     }
 
     pub(super) fn advance_probes(&mut self, now: ClockReading) {
@@ -101,12 +106,12 @@ impl EtcdLock {
     }
 
     pub(super) fn expire_probes(&mut self, now: ClockReading) {
-        for (purpose, sent) in self.direct.take_overdue(now.boot, self.probe_timeout()) {
+        for (purpose, sent) in self.direct.take_overdue(now.boot, self.probe_timeouts()) {
             self.on_direct_answer(now, purpose, &sent, Err(timeout_error()));
         }
     }
 
     pub(super) fn probe_deadline(&self) -> Option<Instant> {
-        self.direct.deadline(self.probe_timeout()).into_iter().chain(self.endpoints.next_probe()).min()
+        self.direct.deadline(self.probe_timeouts()).into_iter().chain(self.endpoints.next_probe()).min()
     }
 }

@@ -168,7 +168,7 @@ impl EtcdLock {
         }
         let Some(token) = self.adoptable_lock().map(|lock| lock.create_revision) else { return };
         self.confirm_by_claim(sent, header);
-        if self.held_lease().and_then(Lease::right).is_some_and(|right| !right.end().passed(now)) {
+        if self.has_time_to_renew(now) {
             self.win(now, Term { epoch: self.settings.epoch, token }, Reason::Claimed);
         }
     }

@@ -66,11 +66,11 @@ impl EtcdLock {
                 self.release_state = ReleaseState::RevokingNext { lease, deadline };
             }
             (ReleaseState::None, ..) if self.lease_in_doubt().is_some() => {
-                self.release_state = ReleaseState::Moving { deadline: now.boot.after(self.attempt_timeout()) };
+                self.release_state = ReleaseState::Moving { deadline: self.timeouts().overdue_at(now.boot) };
             }
             (ReleaseState::None, LockStatus::Holding(Term { token, .. }), Some(held), Some(successor)) => {
                 let (id, version) = (held.id(), held.version_of(token));
-                self.release_state = ReleaseState::Naming { deadline: now.boot.after(self.attempt_timeout()) };
+                self.release_state = ReleaseState::Naming { deadline: self.timeouts().overdue_at(now.boot) };
                 self.on_successor_read(token, Some(successor.clone()));
                 self.request(now, Call::NameSuccessor { lease: id, token, version, successor });
             }
@@ -87,13 +87,14 @@ impl EtcdLock {
 
     fn free_lock(&mut self, now: ClockReading, leave: bool) {
         if let Some(not_before) = self.give_up_recovery(now) {
-            let patience = if leave { self.settings.timings.last_release_time() } else { self.attempt_timeout() };
+            let patience =
+                if leave { self.settings.timings.last_release_time() } else { self.timeouts().overdue_after };
             self.release_state = ReleaseState::Lock { deadline: not_before.after(patience) };
             return;
         }
         match (self.link.status, self.held_lease().map(Lease::id)) {
             (LockStatus::Holding(term), Some(id)) => {
-                let patience = if leave { self.attempt_timeout() } else { self.lease_ttl() };
+                let patience = if leave { self.timeouts().overdue_after } else { self.lease_ttl() };
                 self.release_state = ReleaseState::Lock { deadline: now.boot.after(patience) };
                 self.delete_lock(now, term.token, id);
             }
@@ -120,7 +121,8 @@ impl EtcdLock {
     fn release_with_lease(&mut self, now: ClockReading) {
         let may_hold_lock = matches!(self.link.status, LockStatus::Holding(_))
             || self.held_lease().map_or(self.releases_claim, |lease| lease.usage() != LeaseUse::Waiting);
-        let patience = if may_hold_lock { self.settings.timings.last_release_time() } else { self.attempt_timeout() };
+        let patience =
+            if may_hold_lock { self.settings.timings.last_release_time() } else { self.timeouts().overdue_after };
         self.release_state = ReleaseState::Lock { deadline: now.boot.after(patience) };
         if let LeaseState::Granting(..) = self.lease {
             // No key is attached to it yet. If etcd still grants the lease, it expires by itself.
@@ -152,7 +154,7 @@ impl EtcdLock {
             },
             (ReleaseState::Lease { at }, lease) if now.boot >= at => match lease {
                 LeaseState::Held(_) => {
-                    self.release_state = ReleaseState::Lease { at: now.boot.after(self.attempt_timeout()) };
+                    self.release_state = ReleaseState::Lease { at: self.timeouts().overdue_at(now.boot) };
                     self.revoke_lease(now);
                 }
                 // No candidate waits for anything that is attached to the lease: it expires by itself.
@@ -203,7 +205,7 @@ impl EtcdLock {
             self.observed_lock.forget(self.history.revision());
             self.campaign.end_idle_time();
             // That read has nothing to compare with, so it cannot show that the watch has missed the deletion.
-            self.watches.expect_answer(Watched::Lock, now.boot.after(self.attempt_timeout()));
+            self.watches.expect_answer(Watched::Lock, self.timeouts().overdue_at(now.boot));
         }
         if !self.link.is_leaving() && self.release_state != ReleaseState::None {
             self.finish_release(true);

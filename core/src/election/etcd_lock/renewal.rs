@@ -51,6 +51,7 @@ impl EtcdLock {
 
     /// Requests the lease, renews it or hedges the renewal, whatever is due.
     pub(super) fn advance_lease(&mut self, now: ClockReading) {
+        let interval = self.renewal_interval();
         match &mut self.lease {
             LeaseState::None => {
                 if let Some(raft_term) = self.raft_term().filter(|_| self.wants_lease()) {
@@ -60,13 +61,14 @@ impl EtcdLock {
                 }
             }
             LeaseState::Granting(..) | LeaseState::Revoking(_) => {}
-            LeaseState::Held(lease) => match lease.renewals.take_due(now.boot) {
+            LeaseState::Held(lease) => match lease.renewals.take_due(now.boot, interval) {
                 Due::Nothing => {}
                 Due::Renewal => self.renew(now),
                 Due::Hedge(slow) => {
                     // After a failure, the remaining attempt is hedged again, and this could go on for ever. So hedges
                     // stop, like renewals, when etcd has not answered for one lease TTL.
-                    if let Some(other) = self.endpoints.other_than(slow).filter(|_| !self.has_no_recent_answer(now)) {
+                    let may_hedge = !self.has_no_recent_answer(now) && !self.backs_off();
+                    if let Some(other) = self.endpoints.other_than(slow).filter(|_| may_hedge) {
                         self.start_attempt(now, other);
                     }
                 }
@@ -110,7 +112,7 @@ impl EtcdLock {
 
     fn start_attempt(&mut self, now: ClockReading, endpoint: EndpointId) {
         let fresh = KeepAliveStream { id: self.out.next_stream(), endpoint };
-        let hedge_delay = self.settings.timings.hedge_delay();
+        let hedge_delay = self.settings.timings.hedge_delay().max(self.response_time.of_two_round_trips());
         let Some(lease) = self.held_lease_mut() else { return };
         let (stream, lease) = (lease.renewals.start(now, fresh, hedge_delay), lease.id());
         self.out.push(Effect::Etcd(EtcdEffect::KeepAlive { stream, endpoint, lease }));
@@ -133,6 +135,7 @@ impl EtcdLock {
             self.on_lease_gone(now, &attempt, header);
             return;
         };
+        self.response_time.note(now.boot.since(attempt.sent.boot));
         let sent = if Protection::LatestSend.is_off() { now } else { attempt.sent };
         let keep_alive = AnsweredKeepAlive { sent, arrived: now.boot, ttl, raft_term: header.raft_term };
         self.change_lease(|lease| lease.keep_alives.on_answered(keep_alive));
@@ -210,6 +213,10 @@ impl EtcdLock {
 
     pub(super) fn on_confirm_answered(&mut self, now: ClockReading, op: OpId, result: Result<Answer, CallError>) {
         let Some(lease) = self.held_lease_mut() else { return };
+        if result.is_err() && lease.renewals.is_confirm_overdue(op) {
+            // It has counted as failed already.
+            return;
+        }
         let Some((attempt, keep_alive, floor)) = lease.renewals.take_awaiting_confirm(op) else { return };
         let endpoint = attempt.stream.endpoint;
         match result {
@@ -225,6 +232,7 @@ impl EtcdLock {
                     unreachable!("a confirm answered with {:?}", answer.body)
                 };
                 self.contact.note_round_trip(keep_alive.arrived);
+                self.response_time.note(now.boot.since(keep_alive.arrived));
                 self.note_raft_term(now, keep_alive.arrived, answer.header.raft_term);
                 self.on_vetoes_read(now, answer.header.revision, vetoes);
                 if self.is_superseded(candidate.as_ref().and_then(CandidateKey::writer)) {
@@ -321,13 +329,24 @@ impl EtcdLock {
         self.revoke_replaced_lease(now, attempt.stream.endpoint);
     }
 
+    pub(super) fn renewal_interval(&self) -> Duration {
+        if self.lease_use() == Some(LeaseUse::Waiting) {
+            self.standby_timings().keepalive_interval()
+        } else if self.is_held() {
+            self.response_time.renewal_interval(&self.settings.timings)
+        } else {
+            self.settings.timings.keepalive_interval()
+        }
+    }
+
     /// The stream of this attempt works. The next renewal uses it, after the usual interval.
     fn keep_stream(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
-        let is_short = self.lease_use() == Some(LeaseUse::Waiting);
-        let timings = if is_short { self.standby_timings() } else { self.settings.timings };
-        let next = attempt.sent.boot.after(timings.keepalive_interval());
+        let interval = self.renewal_interval();
+        let next = attempt.sent.boot.after(interval);
+        // A hedge would add little to the right. A later attempt is a head start for the next renewal.
+        let useful_from = attempt.sent.boot.after(interval.min(self.attempt_timeout()));
         let Some(lease) = self.held_lease_mut() else { return };
-        let superfluous = lease.renewals.on_success(attempt.stream, next.max(now.boot));
+        let superfluous = lease.renewals.on_success(attempt.stream, next.max(now.boot), useful_from);
         lease.keep_alives.cancel_reconnect_window();
         self.close_streams(superfluous);
         self.endpoints.prefer(attempt.stream.endpoint);
@@ -337,28 +356,29 @@ impl EtcdLock {
     /// the endpoint that is preferred then.
     fn fail_attempt(&mut self, now: ClockReading, attempt: &RenewalAttempt, why: RenewalFailure) {
         self.report(Notice::RenewalFailed(why));
+        let pause =
+            if why == RenewalFailure::Timeout && self.backs_off() { self.attempt_timeout() } else { Duration::ZERO };
         let LeaseState::Held(lease) = &mut self.lease else { return };
-        lease.renewals.back_off(now.boot, &mut self.out.random);
+        lease.renewals.back_off(now.boot.after(pause), &mut self.out.random);
         if !lease.renewals.uses(attempt.stream) {
             self.close_streams(vec![attempt.stream]);
         }
     }
 
-    /// Fails the attempts that have timed out. Their streams are closed, so that no late answer is matched.
+    /// An overdue attempt counts as failed, so that another one starts. It stays open, because etcd may be merely slow.
     pub(super) fn expire_attempts(&mut self, now: ClockReading) {
-        let timeout = self.attempt_timeout();
+        let timeouts = self.timeouts();
         let Some(lease) = self.held_lease_mut() else { return };
-        for attempt in lease.renewals.take_overdue(now.boot, timeout) {
+        for attempt in lease.renewals.mark_overdue(now.boot, timeouts) {
             let operation = match attempt.stage {
                 AttemptStage::KeepAlive => Operation::KeepAlive,
                 AttemptStage::Confirm { .. } => Operation::Confirm,
             };
-            if let Some(lease) = self.held_lease_mut() {
-                lease.renewals.forget_stream(attempt.stream);
-            }
             self.note_failure(now, attempt.stream.endpoint, operation, timeout_error());
             self.fail_attempt(now, &attempt, RenewalFailure::Timeout);
         }
+        let expired = self.held_lease_mut().map(|lease| lease.renewals.give_up_expired(now.boot, timeouts));
+        self.close_streams(expired.unwrap_or_default());
     }
 
     pub(super) fn on_stream_ended(&mut self, now: ClockReading, ended: StreamId, error: CallError) {
@@ -366,7 +386,11 @@ impl EtcdLock {
         let Some(stream) = lease.renewals.streams().into_iter().find(|stream| stream.id == ended) else { return };
         let was_in_use = lease.renewals.forget_stream(stream);
         let failed = lease.renewals.take_on_stream(stream);
-        let none_left = lease.renewals.streams().is_empty();
+        if !was_in_use && failed.is_empty() {
+            // It was open only for a late response.
+            return;
+        }
+        let none_left = lease.renewals.lacks_stream();
         if failed.is_empty() {
             lease.renewals.renew_by(now.boot);
         }

@@ -10,8 +10,9 @@ use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::reason::Reason;
 use crate::election::settings::LockKind;
-use crate::election::succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT, Standby, Successor};
+use crate::election::succession::{HandoverAnswer, HandoverRefusal, Standby, Successor, successor_check_timeout};
 use crate::ids::{Identity, Term};
+use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
 
 /// The progress of a handover.
@@ -44,10 +45,6 @@ enum Cause {
 }
 
 impl Handover {
-    fn propose(now: ClockReading, to: Identity, cause: Cause) -> Self {
-        Self::Checking(Proposal { to, cause, deadline: now.boot.after(SUCCESSOR_CHECK_TIMEOUT), is_invited: false })
-    }
-
     pub(super) const fn on_invited(&mut self) {
         if let Self::Checking(proposal) = self {
             proposal.is_invited = true;
@@ -64,6 +61,15 @@ impl Handover {
 }
 
 impl Leadership {
+    pub(in crate::election) const fn on_response_time(&mut self, response_time: ResponseTime) {
+        self.response_time = response_time;
+    }
+
+    fn propose(&mut self, now: ClockReading, to: Identity, cause: Cause) {
+        let deadline = now.boot.after(successor_check_timeout(self.response_time));
+        self.handover = Handover::Checking(Proposal { to, cause, deadline, is_invited: false });
+    }
+
     pub(in crate::election) fn on_hand_over(
         &mut self,
         now: ClockReading,
@@ -77,7 +83,7 @@ impl Leadership {
         } else if to == self.settings.identity {
             self.answer(cause, Err(HandoverRefusal::IsLeader));
         } else {
-            self.handover = Handover::propose(now, to, cause);
+            self.propose(now, to, cause);
         }
     }
 
@@ -181,7 +187,7 @@ impl Leadership {
         if let Handover::None = self.handover
             && let Some((to, cause)) = self.due_handover(now)
         {
-            self.handover = Handover::propose(now, to.clone(), cause);
+            self.propose(now, to.clone(), cause);
         }
     }
 

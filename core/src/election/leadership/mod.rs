@@ -26,6 +26,7 @@ use super::reason::Reason;
 use super::settings::Settings;
 use super::succession::HandoverAnswer;
 use super::view::{Lead, PublicState};
+use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
 use crate::workers::Worker;
 use application::AppStatus;
@@ -67,6 +68,8 @@ pub(super) struct Leadership {
     worker: WorkerWatch,
     published: PublishedRole,
     handover: Handover,
+    /// The check of a successor takes longer if the store is slow.
+    response_time: ResponseTime,
     handover_answer: Option<HandoverAnswer>,
     /// Present with `--prefer-after`.
     preference: Option<Preference>,
@@ -99,6 +102,7 @@ impl Leadership {
             worker: WorkerWatch::default(),
             published: PublishedRole::default(),
             handover: Handover::None,
+            response_time: ResponseTime::default(),
             handover_answer: None,
             preference: settings.prefer_after.map(|after| Preference::new(settings.priority, after)),
             settings,

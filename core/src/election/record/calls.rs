@@ -68,7 +68,7 @@ pub enum RecordEvent {
 pub struct RecordRequest {
     /// Comes back in `RecordEvent::Answered`.
     pub id: OpId,
-    /// After this time the driver gives up and reports a timeout.
+    /// The attempt timeout. The adapter waits for the response as [`crate::response_time`] says.
     pub timeout: Duration,
     /// What to do.
     pub call: RecordCall,

@@ -55,7 +55,7 @@ impl RecordLock {
         }
         if is_change {
             if source == Source::Answer && !self.reads.is_notified() {
-                self.watch.expect_event_by(now.boot.after(self.attempt_timeout()));
+                self.watch.expect_event_by(now.boot.after(self.overdue_after()));
             }
             self.note_stated_deputy();
             self.check_noted_term();

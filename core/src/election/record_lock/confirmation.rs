@@ -17,6 +17,7 @@ impl RecordLock {
         let Some(record) = held else { return self.hold.forget_slow_confirmations() };
         let Some(UnconfirmedWrite { sent, kind: write_kind, write }) = confirmed else { return };
         self.contact.on_success(now.boot);
+        self.response_time.note(now.boot.since(sent.boot));
         let is_waiting = self.link.is_in_jeopardy() || self.link.is_standing_by();
         if is_waiting && now.boot.since(sent.boot) > self.attempt_timeout() && !Protection::NoGivingUp.is_off() {
             self.hold.on_slow_confirmation(now.boot, sent.boot, self.lease_ttl());
@@ -29,7 +30,7 @@ impl RecordLock {
         }
         let Ok(timings) = self.timings_for(&record) else { return self.give_up(now) };
         self.report_lease_change(write_kind, timings, &record);
-        self.hold.use_timings(timings);
+        self.hold.use_timings(timings, self.response_time.renewal_interval(&timings));
         let sent = if Protection::LatestSend.is_off() { now } else { sent };
         match write_kind {
             WriteKind::Acquire => self.on_acquired(now, sent, &write, &record),

@@ -182,7 +182,7 @@ impl RecordLock {
 
     /// Starts to release the lock. If the process ends, it also leaves the list of standbys.
     pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
-        let last_release_time = self.settings.timings.last_release_time();
+        let last_release_time = self.response_time.last_release_time(&self.settings.timings);
         let patience = match leave {
             true if self.is_recovering() => self.inheritance.answers_until().since(now.boot) + last_release_time,
             true if !self.is_held() && !self.awaits_claim() => LEAVE_TIMEOUT,

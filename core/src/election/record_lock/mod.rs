@@ -39,6 +39,7 @@ use super::reason::Reason;
 use super::record::{Holder, RecordEvent, RecordKind};
 use super::settings::Settings;
 use super::term_log::TermLog;
+use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
 use dead_standbys::DeadStandbys;
 use deputy::StatedDeputy;
@@ -74,6 +75,7 @@ pub(super) struct RecordLock {
 
     // How it talks to the store.
     contact: Contact,
+    pub(super) response_time: ResponseTime,
     watch: RecordWatch,
     reads: Reads,
     writes: Writes,
@@ -103,6 +105,7 @@ impl RecordLock {
             stated_deputy: None,
             last_renewal: None,
             contact: Contact::new(now.boot),
+            response_time: ResponseTime::default(),
             watch: RecordWatch::new(now.boot, kind),
             reads: Reads::new(now.boot),
             writes: Writes::default(),
@@ -209,6 +212,10 @@ impl RecordLock {
 
     fn attempt_timeout(&self) -> Duration {
         self.settings.timings.attempt_timeout()
+    }
+
+    fn overdue_after(&self) -> Duration {
+        self.response_time.overdue_after(self.attempt_timeout())
     }
 
     fn lease_ttl(&self) -> Duration {

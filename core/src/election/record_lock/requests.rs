@@ -12,6 +12,7 @@ use crate::election::record::{
 };
 use crate::ids::{OpId, Revision, Server};
 use crate::protections::Protection;
+use crate::response_time::response_limit;
 use crate::time::{ClockReading, Instant};
 
 /// Stands for the replaced version when the record is created.
@@ -35,7 +36,7 @@ impl RecordLock {
     pub(super) fn create(&mut self, now: ClockReading) {
         let creation = RecordCreation { server: self.observed.server(), duration: self.lease_ttl() };
         let id = self.send(RecordCall::Create(creation));
-        self.writes.on_sent(WriteInFlight { id, sent: now.boot, kind: WriteKind::Create, replaces: NO_RECORD });
+        self.writes.on_sent(id, now.boot, WriteKind::Create, NO_RECORD);
     }
 
     pub(super) fn write(&mut self, now: ClockReading, kind: WriteKind, write: RecordWrite) {
@@ -44,7 +45,7 @@ impl RecordLock {
         }
         let replaces = write.version;
         let id = self.send(RecordCall::Write(Box::new(write)));
-        self.writes.on_sent(WriteInFlight { id, sent: now.boot, kind, replaces });
+        self.writes.on_sent(id, now.boot, kind, replaces);
     }
 
     pub(super) fn on_answered(&mut self, now: ClockReading, id: OpId, result: Result<RecordAnswer, RecordError>) {
@@ -72,6 +73,7 @@ impl RecordLock {
         server: Server,
     ) {
         self.contact.on_round_trip(reading.sent);
+        self.response_time.note(now.boot.since(reading.sent));
         if self.repeats_refused_entry() {
             self.contact.on_reached(now.boot);
         } else {
@@ -107,6 +109,7 @@ impl RecordLock {
     fn on_written(&mut self, now: ClockReading, writing: WriteInFlight, record: SharedRecord) {
         self.writes.on_success();
         self.contact.on_round_trip(writing.sent);
+        self.response_time.note(now.boot.since(writing.sent));
         self.contact.on_success(now.boot);
         if record.version == writing.replaces {
             self.contact.pause_until(now.boot.after(NO_CHANGE_PAUSE));
@@ -117,8 +120,7 @@ impl RecordLock {
     /// The write failed, or it is not known whether it was carried out. In the second case the record will show it.
     fn on_not_written(&mut self, now: ClockReading, writing: WriteInFlight, error: RecordError) {
         self.writes.on_failure();
-        // Compares the record's own version, because the version of the store also grows when other records change.
-        let has_changed = self.observed.record().map_or(NO_RECORD, |record| record.version) != writing.replaces;
+        let has_changed = self.has_changed_since(writing);
         if has_changed && error.kind == RecordErrorKind::Unknown {
             // The record has already shown the result.
             return self.finish_release_if_done();
@@ -131,7 +133,7 @@ impl RecordLock {
         }
         if writing.kind == WriteKind::Acquire && is_conflict {
             self.out.report(Notice::ClaimAnswered(ClaimResult::Lost));
-        } else if writing.kind == WriteKind::Renew {
+        } else if writing.kind == WriteKind::Renew && !writing.is_overdue {
             self.out.report(Notice::RenewalFailed(RenewalFailure::Error));
         }
         if is_conflict {
@@ -141,6 +143,11 @@ impl RecordLock {
         if writing.kind == WriteKind::UpdateStandbys && is_refused && self.settings.peer().is_some() {
             self.contact.on_entry_refused();
         }
+    }
+
+    /// Compares the record's own version, because the version of the store also grows when other records change.
+    fn has_changed_since(&self, writing: WriteInFlight) -> bool {
+        self.observed.record().map_or(NO_RECORD, |record| record.version) != writing.replaces
     }
 
     fn on_conflict(&mut self, now: ClockReading, is_change_known: bool) {
@@ -154,7 +161,11 @@ impl RecordLock {
 
     fn on_failed(&mut self, now: ClockReading, error: RecordError) {
         self.contact.on_failure(now.boot, &error, self.retry_after_max(now), &mut self.out.random);
-        // The adapter of the API server reports its failures itself, with more detail.
+        self.report_failure(error);
+    }
+
+    /// The adapter of the API server reports its failures itself, with more detail.
+    fn report_failure(&mut self, error: RecordError) {
         if !self.kind.is_lease() {
             self.out.report(Notice::RecordFailed(error));
         }
@@ -175,19 +186,50 @@ impl RecordLock {
         end.map_or(interval, |end| interval.min(end.since(now.boot) / 2))
     }
 
-    /// Gives up requests that have timed out. The store may still carry out such a write.
+    /// An overdue request counts as a failure of the store, but is not repeated. The adapter gives it up as soon as it has
+    /// found a connection that works. The store may still carry out a write that was given up.
     pub(super) fn expire_requests(&mut self, now: ClockReading) {
-        let timeout = self.attempt_timeout();
-        if self.reads.in_flight().is_some_and(|reading| now.boot >= reading.sent.after(timeout)) {
-            self.on_not_read(now, RecordError::no_answer(timeout));
+        let has_expired = |it: &Self, sent: Instant, is_overdue| now.boot >= sent.after(it.wait_time(is_overdue));
+        while let Some(reading) = self.reads.in_flight().filter(|it| has_expired(self, it.sent, it.is_overdue)) {
+            let error = self.timeout_error(reading.is_overdue);
+            if reading.is_overdue {
+                self.on_not_read(now, error);
+            } else {
+                self.reads.on_overdue(reading);
+                self.on_overdue(now, error);
+            }
         }
-        if let Some(writing) = self.writes.in_flight().filter(|writing| now.boot >= writing.sent.after(timeout)) {
-            self.on_not_written(now, writing, RecordError::no_answer(timeout));
+        while let Some(writing) = self.writes.in_flight().filter(|it| has_expired(self, it.sent, it.is_overdue)) {
+            let error = self.timeout_error(writing.is_overdue);
+            if writing.is_overdue || self.has_changed_since(writing) {
+                self.on_not_written(now, writing, error);
+            } else {
+                self.writes.on_overdue(writing);
+                if writing.kind == WriteKind::Renew {
+                    self.out.report(Notice::RenewalFailed(RenewalFailure::Error));
+                }
+                self.on_overdue(now, error);
+            }
         }
     }
 
+    fn on_overdue(&mut self, now: ClockReading, error: RecordError) {
+        self.contact.on_overdue(now.boot, &error);
+        self.report_failure(error);
+    }
+
+    /// The time until a request is overdue or, if it is, until it is given up.
+    fn wait_time(&self, is_overdue: bool) -> Duration {
+        if is_overdue { response_limit(self.attempt_timeout()) } else { self.overdue_after() }
+    }
+
+    fn timeout_error(&self, is_overdue: bool) -> RecordError {
+        RecordError::no_answer(if is_overdue { self.wait_time(true) } else { self.attempt_timeout() })
+    }
+
     pub(super) fn requests_deadline(&self) -> Option<Instant> {
-        let sent = [self.reads.in_flight().map(|it| it.sent), self.writes.in_flight().map(|it| it.sent)];
-        Some(sent.into_iter().flatten().min()?.after(self.attempt_timeout()))
+        let read = self.reads.in_flight().map(|it| it.sent.after(self.wait_time(it.is_overdue)));
+        let write = self.writes.in_flight().map(|it| it.sent.after(self.wait_time(it.is_overdue)));
+        read.into_iter().chain(write).min()
     }
 }

@@ -223,6 +223,10 @@ impl Store for Etcd {
         world.carry_out_store_fault(node, fault);
     }
 
+    fn calm_network(&mut self) {
+        self.network.heal();
+    }
+
     fn next_at(&self) -> Option<u64> {
         self.cluster.next_at()
     }

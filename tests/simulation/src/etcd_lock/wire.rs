@@ -4,6 +4,7 @@ use bellwether_core::election::etcd::{
     Answer, Call, CallError, CallErrorKind, EtcdEvent, LockKey, Request, WatchTarget,
 };
 use bellwether_core::ids::{LeaseId, OpId, Revision, StreamId, WatchId};
+use bellwether_core::response_time::response_limit;
 
 use super::network::{Delivery, Direction};
 use super::{Etcd, EtcdWorld, EtcdWorldEvent};
@@ -112,7 +113,7 @@ impl EtcdWorld {
         self.record_result(verdict);
         let (member, life) = (endpoint.0, self.nodes[node].life);
         self.store.adapters[node].calls.insert(id, member);
-        let due = self.nodes[node].clock.reading(self.now).boot.after(timeout);
+        let due = self.nodes[node].clock.reading(self.now).boot.after(response_limit(timeout));
         let due = self.nodes[node].clock.true_time(due);
         self.at(due, EtcdWorldEvent::CallTimesOut { node, life, op: id });
         if call == Call::Confirm {

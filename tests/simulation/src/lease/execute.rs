@@ -53,7 +53,7 @@ impl LeaseWorld {
             StoreFault::FailsOver { .. } | StoreFault::LosesNextClaim { .. } => {
                 self.server_dies(0, nanos(Duration::from_secs(1)));
             }
-            StoreFault::Outage { .. } | StoreFault::Cut { .. } | StoreFault::Slow { .. } => {
+            StoreFault::Outage { .. } | StoreFault::Cut { .. } | StoreFault::Slow { .. } | StoreFault::Late { .. } => {
                 self.strike_network(node, fault);
             }
         }

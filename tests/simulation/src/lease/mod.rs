@@ -87,6 +87,10 @@ impl RecordStore for Kubernetes {
         &mut self.sidecars
     }
 
+    fn frozen_until(&self, node: usize) -> u64 {
+        self.servers[node % self.servers.len()].frozen_until
+    }
+
     fn record(&self) -> Option<&SharedRecord> {
         self.data.object()
     }
@@ -216,7 +220,7 @@ impl Store for Kubernetes {
     }
 
     fn takes(world: &mut LeaseWorld, node: usize, event: &Event) -> bool {
-        world.store.sidecars.adapters[node].takes(event)
+        world.adapter_takes(node, event)
     }
 
     fn turn_begins(world: &mut LeaseWorld, node: usize, event: Option<&Event>) {

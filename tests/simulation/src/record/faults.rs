@@ -203,6 +203,7 @@ impl<S: RecordStore> World<S> {
                 SidecarFault::IsCut { whom, to: loses_requests, back: true, lasts: nanos(lasts) }
             }
             StoreFault::Slow { most, lasts } => SidecarFault::IsSlow { whom, most, lasts: nanos(lasts) },
+            StoreFault::Late { by, lasts } => SidecarFault::HearsLate { whom, by: nanos(by), lasts: nanos(lasts) },
             StoreFault::Outage { lasts, .. } => {
                 SidecarFault::IsCut { whom: MachineTarget::Everybody, to: true, back: true, lasts: nanos(lasts) }
             }

@@ -33,6 +33,9 @@ const ATTEMPTS: Duration = Duration::from_secs(25);
 pub(crate) trait RecordStore: Store {
     fn sidecars(&mut self) -> &mut Sidecars;
 
+    /// Until when the server of this machine responds to nothing.
+    fn frozen_until(&self, node: usize) -> u64;
+
     /// The record, if it exists.
     fn record(&self) -> Option<&SharedRecord>;
 }

@@ -7,6 +7,7 @@ use bellwether_core::election::{
     Event, Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordRequest, SharedRecord,
 };
 use bellwether_core::ids::{OpId, Revision, Server, Uid, WatchId};
+use bellwether_core::response_time::response_limit;
 use bellwether_core::time::Instant;
 
 use super::facts::{as_claimed, holder_of};
@@ -15,6 +16,12 @@ use super::{RecordStore, Sidecars};
 use crate::world::{World, WorldEvent};
 
 const SECOND: u64 = 1_000_000_000;
+/// A failure with this message is the adapter's own timer, which the candidate does not get.
+const OVERDUE: &str = "overdue";
+
+fn failure(id: OpId, message: &str) -> Event {
+    Event::Record(RecordEvent::Answered { id, result: Err(RecordError::new(RecordErrorKind::Unknown, message)) })
+}
 
 /// The network between a machine and the store.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,7 +73,7 @@ impl RecordAdapter {
 
     /// Whether the adapter passes this event to the candidate: results of requests once, and changes while the watch is
     /// open.
-    pub(crate) fn takes(&mut self, event: &Event) -> bool {
+    fn takes(&mut self, event: &Event) -> bool {
         let Event::Record(event) = event else { return true };
         match event {
             RecordEvent::Answered { id, .. } => self.reads.remove(id).is_some() || self.writes.remove(id).is_some(),
@@ -114,22 +121,38 @@ impl<S: RecordStore> World<S> {
         } else {
             adapter.writes.insert(id, (began, replaces.clone()));
         }
-        let overdue = |sent: &Instant| sent.after(timeout) <= began;
-        let reads = adapter.reads.values().filter(|sent| !overdue(sent)).count();
+        let given_up = |sent: &Instant| sent.after(response_limit(timeout)) <= began;
+        let reads = adapter.reads.values().filter(|sent| !given_up(sent)).count();
         let writes =
-            adapter.writes.values().filter(|(sent, of)| !overdue(sent) && of.is_some() && *of == replaces).count();
+            adapter.writes.values().filter(|(sent, of)| !given_up(sent) && of.is_some() && *of == replaces).count();
         let is_lost = sidecars.networks[node].cut_to_until > self.now;
         let verdict = requests_are_bounded(node, reads, writes).and(sidecars.judge.sends(node, it, &call));
         self.record_result(verdict);
         self.count_request(node);
-        let no_answer = Err(RecordError::new(RecordErrorKind::Unknown, "no answer in time"));
-        let given_up = Event::Record(RecordEvent::Answered { id, result: no_answer });
         let span = self.nodes[node].clock.true_span(timeout);
-        self.after(span, WorldEvent::Tells { node, life, event: given_up });
+        self.after(span, WorldEvent::Tells { node, life, event: failure(id, OVERDUE) });
         if !is_lost {
             let way = self.message_delay(node);
             self.after(way, arrives(SentRequest { node, life, me, id, call }));
         }
+    }
+
+    /// Whether the adapter passes this event to the candidate. For an overdue request it begins a second try instead, which
+    /// is as slow as any other request, and gives the request up when that has got through.
+    pub(crate) fn adapter_takes(&mut self, node: usize, event: &Event) -> bool {
+        let Sidecars { adapters, networks, .. } = self.store.sidecars();
+        let (adapter, network) = (&mut adapters[node], networks[node]);
+        let id = match event {
+            Event::Record(RecordEvent::Answered { id, result: Err(error) }) if *error.message == *OVERDUE => *id,
+            _ => return adapter.takes(event),
+        };
+        if adapter.reads.contains_key(&id) || adapter.writes.contains_key(&id) {
+            let ends = [network.cut_to_until, network.cut_back_until, self.store.frozen_until(node)];
+            let leaves = ends.into_iter().fold(self.now, u64::max);
+            let returns = leaves + network.late.at(leaves) + self.message_delay(node) + self.message_delay(node);
+            self.at(returns, WorldEvent::Tells { node, life: self.nodes[node].life, event: failure(id, "overtaken") });
+        }
+        false
     }
 
     /// The process asks for a watch. Returns how long that request takes to reach the store.

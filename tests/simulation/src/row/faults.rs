@@ -179,7 +179,7 @@ impl RowWorld {
                 let failover = failover(Loss::LastClaimAnd(and), Some(isolates_holder));
                 self.store.replication.after_claim = Some((nanos(Duration::from_millis(100)), failover));
             }
-            StoreFault::Outage { .. } | StoreFault::Cut { .. } | StoreFault::Slow { .. } => {
+            StoreFault::Outage { .. } | StoreFault::Cut { .. } | StoreFault::Slow { .. } | StoreFault::Late { .. } => {
                 self.strike_network(node, fault);
             }
         }

@@ -20,6 +20,7 @@ use bellwether_core::election::{
 };
 use bellwether_core::ids::{OpId, Revision, Server, WatchId};
 use bellwether_core::model::RowStore;
+use bellwether_core::response_time::response_limit;
 use bellwether_core::time::Instant;
 use bellwether_core::timings::Timings;
 
@@ -106,6 +107,10 @@ fn machines(scenario: &Scenario) -> (Vec<Node>, bool) {
 impl RecordStore for Rows {
     fn sidecars(&mut self) -> &mut Sidecars {
         &mut self.sidecars
+    }
+
+    fn frozen_until(&self, _node: usize) -> u64 {
+        self.frozen_until
     }
 
     fn record(&self) -> Option<&SharedRecord> {
@@ -213,15 +218,17 @@ impl Store for Rows {
     }
 
     fn takes(world: &mut RowWorld, node: usize, event: &Event) -> bool {
-        world.store.sidecars.adapters[node].takes(event)
+        world.adapter_takes(node, event)
     }
 
     fn turn_begins(world: &mut RowWorld, node: usize, event: Option<&Event>) {
         let Some(Event::Record(RecordEvent::Answered { id, result })) = event else { return };
         let Some((began, takings)) = world.store.telling_reads[node].remove(id) else { return };
         let it = &mut world.nodes[node];
-        // A candidate ignores an answer that comes after its timeout.
-        if result.is_ok() && it.clock.reading(world.now).boot < began.after(it.timings.attempt_timeout()) {
+        // A candidate ignores an answer that comes after the limit.
+        if result.is_ok()
+            && it.clock.reading(world.now).boot < began.after(response_limit(it.timings.attempt_timeout()))
+        {
             it.running_mut().heard = takings;
         }
     }

@@ -8,8 +8,8 @@ use bellwether_core::protections::Protection;
 use super::{Batch, FailedRun};
 use crate::Control::{self, Core, VersionWithout};
 use crate::FaultProfile::{
-    self, Copies, Deputies, Fading, Failovers, Handovers, OldRevokes, Operators, Overload, Restarts, Storm, Successors,
-    Updates,
+    self, Copies, Deputies, Fading, Failovers, Handovers, OldRevokes, Operators, Overload, Restarts, Slow, Storm,
+    Successors, Updates,
 };
 use crate::Lock::{self, Etcd, File, Lease, Postgres, Queue};
 use crate::Simulated::{self, Election, Locks, Once, Shards};
@@ -98,6 +98,9 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Lease, Core(Protection::NoObjectFloor), Copies, 0..200),
     trial(Lease, Core(Protection::NoNotedTermCheck), Copies, 0..200),
     trial(Lease, Core(Protection::NoInheritedDuration), Restarts, 0..200),
+    trial(Etcd, Core(Protection::NoLateResponses), Slow, 0..200),
+    trial(Lease, Core(Protection::NoLateResponses), Slow, 0..200),
+    trial(Postgres, Core(Protection::NoLateResponses), Slow, 0..200),
     trial(Lease, Core(Protection::NoLateWrites), Overload, 0..200),
     trial(Lease, Core(Protection::NoGivingUp), Overload, 0..200),
     trial(Lease, Core(Protection::NoRetryLimit), Overload, 0..200),
@@ -277,6 +280,7 @@ impl FailedRun {
         let proofs: &[&str] = match (self.scenario.profile, self.scenario.control) {
             // These protections are there for progress. They do not prevent two leaders.
             (Overload, _) => &["the_election_goes_on", "requests_are_paced"],
+            (Slow, _) => &["a_slow_store_costs_only_time"],
             (Updates, _) => &["an_update_hands_over_twice_at_most"],
             (_, Some(Core(Protection::HandoverToEqual))) => &["priority_hands_over_only_upwards"],
             (_, Some(Core(Protection::AnyDeletionCounts))) => &["only_a_deleted_lock_counts_as_deleted"],

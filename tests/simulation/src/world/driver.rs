@@ -297,6 +297,7 @@ impl<S: Store> World<S> {
         if let Some(succession) = &mut self.succession {
             succession.on_effect(node, self.now, &self.nodes[node].identity, &mut effect);
         }
+        self.requests += u64::from(matches!(effect, Effect::Etcd(_) | Effect::Record(_)));
         self.note_effect_for_deputies(node, &mut effect);
         match effect {
             Effect::Etcd(_) | Effect::Record(_) | Effect::Publish(_) => S::carry_out(self, node, effect),

@@ -9,6 +9,7 @@ mod guardian;
 mod invariants;
 mod judge;
 mod node;
+mod slow_store;
 mod store;
 mod succession;
 mod work;
@@ -170,6 +171,8 @@ pub(crate) struct World<S: Store> {
     plan: Vec<PlannedFault<S::Fault>>,
     agenda: Agenda<WorldEvent<S::Event>>,
     events: u64,
+    /// How many requests all candidates have sent to the store.
+    requests: u64,
     trace: Vec<String>,
     /// The trace has each event and effect of each candidate.
     traces_turns: bool,
@@ -193,6 +196,7 @@ impl<S: Store> World<S> {
             plan: Vec::new(),
             agenda: Agenda::new(),
             events: 0,
+            requests: 0,
             trace: Vec::new(),
             traces_turns: scenario.traces_turns,
         }
@@ -207,12 +211,16 @@ impl<S: Store> World<S> {
     }
 
     /// Plays until an invariant breaks, or until the end of the run.
-    pub(crate) fn play(mut self) -> RunOutcome {
-        let played = panics::catch(|| {
-            S::play(&mut self);
-            self.play_calm_deputies();
-            self.play_calm_handovers();
-        });
+    pub(crate) fn play(self) -> RunOutcome {
+        self.play_with(|world| {
+            S::play(world);
+            world.play_calm_deputies();
+            world.play_calm_handovers();
+        })
+    }
+
+    fn play_with(mut self, steps: impl FnOnce(&mut Self)) -> RunOutcome {
+        let played = panics::catch(|| steps(&mut self));
         self.record_result(played);
         self.store.count_excuses(&mut self.tally);
         self.tally.simulated = Duration::from_nanos(self.now);

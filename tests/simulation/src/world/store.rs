@@ -53,8 +53,11 @@ pub(crate) trait Store: Sized {
         None
     }
 
-    /// Carries out a fault of the profile `deputies`. `node` is the candidate that it is meant for.
+    /// Carries out a fault of the profile `deputies` or `slow`. `node` is the candidate that it is meant for.
     fn strike_store(world: &mut World<Self>, node: usize, fault: StoreFault);
+
+    /// From now on the network loses nothing without a fault.
+    fn calm_network(&mut self) {}
 
     /// What `bellwether force-release` reads.
     fn blocking_lock(&self, now: u64) -> Option<BlockingLock>;
@@ -114,6 +117,11 @@ pub(crate) enum StoreFault {
     },
     Slow {
         most: Duration,
+        lasts: Duration,
+    },
+    /// Each response to the candidate is late.
+    Late {
+        by: Duration,
         lasts: Duration,
     },
     /// No candidate is served.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::keep_alives::AnsweredKeepAlive;
 use crate::backoff::Backoff;
+use crate::election::etcd_lock::timeouts::Timeouts;
 use crate::ids::{EndpointId, OpId, Revision, StreamId};
 use crate::random::Random;
 use crate::time::{ClockReading, Instant};
@@ -12,9 +13,11 @@ use crate::time::{ClockReading, Instant};
 pub struct Renewals {
     /// The stream of the last successful renewal.
     stream: Option<KeepAliveStream>,
-    /// At most two attempts are in flight. The second is a hedge on another endpoint.
+    /// Usually one attempt is in flight. Others are its hedge on another endpoint, or the next renewal if etcd is slow.
     attempts: Vec<RenewalAttempt>,
-    /// When the next attempt is due.
+    /// These have counted as failed, but their responses still count.
+    overdue: Vec<RenewalAttempt>,
+    /// When the next attempt is due, if none is in flight.
     renew_at: Instant,
     /// When to hedge, while one attempt is in flight.
     hedge_at: Option<Instant>,
@@ -33,7 +36,7 @@ pub enum Due {
     Hedge(EndpointId),
 }
 
-/// A keep-alive stream. It has at most one keep-alive in flight, and is closed if that one times out. So each answer
+/// A keep-alive stream. It has at most one keep-alive in flight, and is closed if that one is given up. So each answer
 /// belongs to that keep-alive, although answers have no request id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeepAliveStream {
@@ -58,11 +61,30 @@ pub enum AttemptStage {
     Confirm { id: OpId, keep_alive: AnsweredKeepAlive, floor: Revision },
 }
 
+impl RenewalAttempt {
+    const fn awaits_keep_alive(&self) -> bool {
+        matches!(self.stage, AttemptStage::KeepAlive)
+    }
+
+    fn awaits_confirm(&self, op: OpId) -> bool {
+        matches!(self.stage, AttemptStage::Confirm { id, .. } if id == op)
+    }
+
+    /// When the request was sent whose response it waits for.
+    const fn waits_since(&self) -> Instant {
+        match self.stage {
+            AttemptStage::KeepAlive => self.sent.boot,
+            AttemptStage::Confirm { keep_alive, .. } => keep_alive.arrived,
+        }
+    }
+}
+
 impl Renewals {
     pub(super) const fn new(now: Instant) -> Self {
         Self {
             stream: None,
             attempts: Vec::new(),
+            overdue: Vec::new(),
             renew_at: now,
             hedge_at: None,
             oldest_stream: StreamId(0),
@@ -71,20 +93,27 @@ impl Renewals {
     }
 
     /// A hedge is due only once, whether or not the caller finds an endpoint for it.
-    pub fn take_due(&mut self, now: Instant) -> Due {
+    pub fn take_due(&mut self, now: Instant, interval: Duration) -> Due {
+        let is_hedge_due = self.hedge_at.take_if(|at| now >= *at).is_some();
         match self.attempts.as_slice() {
-            [] if now >= self.renew_at => Due::Renewal,
-            [first] => {
-                self.hedge_at.take_if(|at| now >= *at).map_or(Due::Nothing, |_| Due::Hedge(first.stream.endpoint))
-            }
-            [] | [_, _, ..] => Due::Nothing,
+            _ if self.next_start(interval).is_some_and(|at| now >= at) => Due::Renewal,
+            [first] if is_hedge_due => Due::Hedge(first.stream.endpoint),
+            _ => Due::Nothing,
         }
     }
 
-    /// Returns the stream for the keep-alive: the one in use if it leads to the same endpoint, or else `fresh`.
+    /// The next keep-alive does not wait for a slow confirm. Otherwise the lease would have to last for two whole renewals.
+    fn next_start(&self, interval: Duration) -> Option<Instant> {
+        let after_interval = self.attempts.iter().map(|attempt| attempt.sent.boot.after(interval));
+        let may_start = !self.attempts.iter().any(RenewalAttempt::awaits_keep_alive);
+        may_start.then(|| after_interval.fold(self.renew_at, Instant::max))
+    }
+
+    /// Returns the stream for the keep-alive: the one in use if it is free and leads to the same endpoint, or else `fresh`.
     pub fn start(&mut self, now: ClockReading, fresh: KeepAliveStream, hedge_delay: Duration) -> StreamId {
-        let stream =
-            self.stream.filter(|it| it.endpoint == fresh.endpoint && it.id >= self.oldest_stream).unwrap_or(fresh);
+        let is_free = |stream: &KeepAliveStream| !self.all().any(|it| it.stream == *stream && it.awaits_keep_alive());
+        let in_use = self.stream.filter(|it| it.endpoint == fresh.endpoint && it.id >= self.oldest_stream);
+        let stream = in_use.filter(is_free).unwrap_or(fresh);
         self.attempts.push(RenewalAttempt { stream, sent: now, stage: AttemptStage::KeepAlive });
         self.hedge_at = (self.attempts.len() == 1).then(|| now.boot.after(hedge_delay));
         stream.id
@@ -101,11 +130,20 @@ impl Renewals {
         self.attempts.push(RenewalAttempt { stage: AttemptStage::Confirm { id, keep_alive, floor }, ..*attempt });
     }
 
-    /// This stream works, so the next renewal uses it. Returns the other streams, which must be closed.
-    pub fn on_success(&mut self, stream: KeepAliveStream, renew_at: Instant) -> Vec<KeepAliveStream> {
-        let others = self.streams().into_iter().filter(|other| *other != stream).collect();
-        *self = Self { stream: Some(stream), oldest_stream: self.oldest_stream, ..Self::new(renew_at) };
-        others
+    /// This stream works, so the next renewal uses it. The attempts from before `useful_from` are given up. Returns the
+    /// streams that must be closed.
+    pub fn on_success(
+        &mut self,
+        stream: KeepAliveStream,
+        renew_at: Instant,
+        useful_from: Instant,
+    ) -> Vec<KeepAliveStream> {
+        let before = self.streams();
+        // A response to a keep-alive that was given up would be taken for that of the next one on its stream.
+        self.take_where(|it| it.sent.boot < useful_from && !(it.stream == stream && it.awaits_keep_alive()));
+        (self.stream, self.renew_at, self.hedge_at) = (Some(stream), renew_at, None);
+        self.backoff.reset();
+        self.unneeded(before)
     }
 
     /// The next attempt starts after a backoff. If one attempt is still in flight, the next one is its hedge.
@@ -130,17 +168,17 @@ impl Renewals {
         self.stream.take_if(|in_use| *in_use == stream).is_some()
     }
 
-    /// Removes and returns the attempts on this stream.
+    /// Removes the attempts on this stream. Returns those that have not counted as failed yet.
     pub fn take_on_stream(&mut self, stream: KeepAliveStream) -> Vec<RenewalAttempt> {
-        self.attempts.extract_if(.., |attempt| attempt.stream == stream).collect()
+        self.overdue.retain(|attempt| attempt.stream != stream);
+        self.take_where(|attempt| attempt.stream == stream)
     }
 
     /// Ends the attempts that wait for a confirm. Returns the streams that only they used, which must be closed.
     pub fn give_up_confirms(&mut self) -> Vec<KeepAliveStream> {
-        let confirms = |attempt: &mut RenewalAttempt| matches!(attempt.stage, AttemptStage::Confirm { .. });
-        let given_up: Vec<_> = self.attempts.extract_if(.., confirms).map(|attempt| attempt.stream).collect();
-        let open = self.streams();
-        given_up.into_iter().filter(|stream| !open.contains(stream)).collect()
+        let before = self.streams();
+        self.take_where(|attempt| !attempt.awaits_keep_alive());
+        self.unneeded(before)
     }
 
     /// Renews at this instant if that is earlier than planned. An attempt in flight is not interrupted.
@@ -150,35 +188,57 @@ impl Renewals {
 
     /// Removes and returns the attempt that waits for a keep-alive's answer on this stream.
     pub fn take_awaiting_keep_alive(&mut self, stream: StreamId) -> Option<RenewalAttempt> {
-        let waits =
-            |attempt: &RenewalAttempt| attempt.stream.id == stream && matches!(attempt.stage, AttemptStage::KeepAlive);
-        let place = self.attempts.iter().position(waits)?;
-        Some(self.attempts.swap_remove(place))
+        self.take_where(|attempt| attempt.stream.id == stream && attempt.awaits_keep_alive()).pop()
     }
 
     /// Removes and returns the attempt that waits for this confirm.
     pub fn take_awaiting_confirm(&mut self, op: OpId) -> Option<(RenewalAttempt, AnsweredKeepAlive, Revision)> {
-        let waits = |attempt: &RenewalAttempt| matches!(attempt.stage, AttemptStage::Confirm { id, .. } if id == op);
-        let place = self.attempts.iter().position(waits)?;
-        let attempt = self.attempts.swap_remove(place);
+        let attempt = self.take_where(|attempt| attempt.awaits_confirm(op)).pop()?;
         let AttemptStage::Confirm { keep_alive, floor, .. } = attempt.stage else {
             unreachable!("the attempt was found by its confirm")
         };
         Some((attempt, keep_alive, floor))
     }
 
-    /// Removes and returns the attempts that have timed out.
-    pub fn take_overdue(&mut self, now: Instant, attempt_timeout: Duration) -> Vec<RenewalAttempt> {
-        let (overdue, under_way) =
-            self.attempts.drain(..).partition(|attempt| now >= attempt.sent.boot.after(attempt_timeout));
-        self.attempts = under_way;
+    /// Returns the attempts that have become overdue. No further attempt uses their streams, unless one succeeds after all.
+    pub fn mark_overdue(&mut self, now: Instant, timeouts: Timeouts) -> Vec<RenewalAttempt> {
+        let overdue: Vec<_> = self.attempts.extract_if(.., |it| now >= timeouts.overdue_at(it.waits_since())).collect();
+        self.stream.take_if(|stream| overdue.iter().any(|attempt| attempt.stream == *stream));
+        self.overdue.extend_from_slice(&overdue);
         overdue
+    }
+
+    /// Ends the attempts that have reached the limit, and all others on their streams. Returns the streams to close.
+    pub fn give_up_expired(&mut self, now: Instant, timeouts: Timeouts) -> Vec<KeepAliveStream> {
+        let mut streams = Vec::new();
+        while let Some(stream) =
+            self.overdue.iter().find(|it| now >= timeouts.given_up_at(it.waits_since())).map(|it| it.stream)
+        {
+            self.forget_stream(stream);
+            self.take_on_stream(stream);
+            streams.push(stream);
+        }
+        streams
+    }
+
+    fn all(&self) -> impl Iterator<Item = &RenewalAttempt> {
+        self.attempts.iter().chain(&self.overdue)
+    }
+
+    fn take_where(&mut self, is_meant: impl Fn(&RenewalAttempt) -> bool) -> Vec<RenewalAttempt> {
+        let is_meant = |attempt: &mut RenewalAttempt| is_meant(attempt);
+        self.attempts.extract_if(.., is_meant).chain(self.overdue.extract_if(.., is_meant)).collect()
+    }
+
+    fn unneeded(&self, mut streams: Vec<KeepAliveStream>) -> Vec<KeepAliveStream> {
+        streams.retain(|stream| !self.uses(*stream));
+        streams
     }
 
     /// All open streams: the one in use and those of attempts in flight.
     pub fn streams(&self) -> Vec<KeepAliveStream> {
         let mut streams: Vec<KeepAliveStream> = self.stream.into_iter().collect();
-        for attempt in &self.attempts {
+        for attempt in self.all() {
             if !streams.contains(&attempt.stream) {
                 streams.push(attempt.stream);
             }
@@ -187,27 +247,41 @@ impl Renewals {
     }
 
     /// When the next renewal, hedge or timeout is due.
-    pub fn deadline(&self, attempt_timeout: Duration) -> Option<Instant> {
-        let overdue = self.attempts.iter().map(|attempt| attempt.sent.boot.after(attempt_timeout));
-        let start = if self.attempts.is_empty() { Some(self.renew_at) } else { self.hedge_at };
-        overdue.chain(start).min()
+    pub fn deadline(&self, timeouts: Timeouts, interval: Duration) -> Option<Instant> {
+        let overdue = self.attempts.iter().map(|attempt| timeouts.overdue_at(attempt.waits_since()));
+        let given_up = self.overdue.iter().map(|attempt| timeouts.given_up_at(attempt.waits_since()));
+        overdue.chain(given_up).chain(self.next_start(interval)).chain(self.hedge_at).min()
+    }
+
+    /// Whether no stream is open but those of overdue attempts.
+    pub const fn lacks_stream(&self) -> bool {
+        self.stream.is_none() && self.attempts.is_empty()
+    }
+
+    pub fn is_confirm_overdue(&self, op: OpId) -> bool {
+        self.overdue.iter().any(|attempt| attempt.awaits_confirm(op))
     }
 
     pub fn uses(&self, stream: KeepAliveStream) -> bool {
-        self.stream == Some(stream)
+        self.stream == Some(stream) || self.all().any(|attempt| attempt.stream == stream)
     }
 
     pub fn is_awaiting_confirm(&self, op: OpId) -> bool {
-        self.attempts.iter().any(|attempt| matches!(attempt.stage, AttemptStage::Confirm { id, .. } if id == op))
+        self.all().any(|attempt| attempt.awaits_confirm(op))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::response_time::ResponseTime;
     use crate::time::WallTime;
 
-    const TIMEOUT: Duration = Duration::from_secs(2);
+    const INTERVAL: Duration = Duration::from_secs(5);
+
+    fn timeouts() -> Timeouts {
+        Timeouts::new(Duration::from_secs(2), ResponseTime::default())
+    }
 
     fn reading(seconds: u64) -> ClockReading {
         let nanos = seconds * 1_000_000_000;
@@ -229,8 +303,8 @@ mod tests {
         renewals.attempts.push(attempt(1, 100, AttemptStage::KeepAlive));
         renewals.attempts.push(attempt(2, 101, AttemptStage::KeepAlive));
         let just_before = Instant::from_nanos(reading(102).boot.nanos() - 1);
-        assert_eq!(renewals.take_overdue(just_before, TIMEOUT).len(), 0);
-        let overdue = renewals.take_overdue(reading(102).boot, TIMEOUT);
+        assert_eq!(renewals.mark_overdue(just_before, timeouts()).len(), 0);
+        let overdue = renewals.mark_overdue(reading(102).boot, timeouts());
         assert_eq!(overdue.iter().map(|attempt| attempt.stream.id).collect::<Vec<_>>(), [StreamId(1)]);
         assert_eq!(renewals.attempts.len(), 1);
     }
@@ -238,14 +312,14 @@ mod tests {
     #[test]
     fn the_next_deadline_is_the_renewal_or_the_end_of_an_attempt_or_its_hedge() {
         let mut renewals = Renewals::new(reading(100).boot);
-        assert_eq!(renewals.deadline(TIMEOUT), Some(reading(100).boot));
+        assert_eq!(renewals.deadline(timeouts(), INTERVAL), Some(reading(100).boot));
         renewals.attempts.push(attempt(1, 100, AttemptStage::KeepAlive));
         assert_eq!(
-            renewals.deadline(TIMEOUT),
+            renewals.deadline(timeouts(), INTERVAL),
             Some(reading(102).boot),
             "no renewal starts while another is in progress"
         );
         renewals.hedge_at = Some(reading(101).boot);
-        assert_eq!(renewals.deadline(TIMEOUT), Some(reading(101).boot));
+        assert_eq!(renewals.deadline(timeouts(), INTERVAL), Some(reading(101).boot));
     }
 }

@@ -67,6 +67,11 @@ impl Contact {
     pub fn on_failure(&mut self, now: Instant, error: &RecordError, retry_after_max: Duration, random: &mut Random) {
         let asked = error.retry_after.unwrap_or_default().min(retry_after_max);
         self.pause_until = now.after(self.backoff.next_random(random).max(asked));
+        self.on_overdue(now, error);
+    }
+
+    /// An outage begins with the first request that has no response in time.
+    pub fn on_overdue(&mut self, now: Instant, error: &RecordError) {
         self.last_error = Some(error.message.clone());
         let outage = self.outage.get_or_insert(Outage { since: now, refusal: None, is_entry_refused: false });
         if error.kind == RecordErrorKind::Refused {

@@ -17,6 +17,8 @@ pub struct Hold {
     renewal: Option<(Instant, RightToLead)>,
     /// The timings of that write. After `--lease-ttl` was raised, they may be shorter than the settings.
     timings: Timings,
+    /// The time from that write to the next renewal.
+    interval: Duration,
     renew_at: Instant,
     timeliness: Timeliness,
     /// The deadline of the release that is under way.
@@ -45,7 +47,15 @@ enum Timeliness {
 
 impl Hold {
     pub const fn new(now: Instant, timings: Timings) -> Self {
-        Self { claim: None, renewal: None, timings, renew_at: now, timeliness: Timeliness::InTime, release_by: None }
+        Self {
+            claim: None,
+            renewal: None,
+            timings,
+            interval: timings.keepalive_interval(),
+            renew_at: now,
+            timeliness: Timeliness::InTime,
+            release_by: None,
+        }
     }
 
     pub fn on_acquired(&mut self, sent: ClockReading, token: Revision, acquired: Option<WallTime>) {
@@ -59,11 +69,11 @@ impl Hold {
         let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { timings.safety_margin() };
         let until = Until::from_renewal(sent, timings.lease_ttl(), margin).earlier(timings.stop_time());
         self.renewal = Some((sent.boot, RightToLead { until, reconnect_by: None, promised: None }));
-        self.renew_at = sent.boot.after(timings.keepalive_interval());
+        self.renew_at = sent.boot.after(self.interval);
     }
 
-    pub const fn use_timings(&mut self, timings: Timings) {
-        self.timings = timings;
+    pub const fn use_timings(&mut self, timings: Timings, interval: Duration) {
+        (self.timings, self.interval) = (timings, interval);
     }
 
     pub const fn renew_now(&mut self, now: Instant) {

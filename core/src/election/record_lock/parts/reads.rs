@@ -24,6 +24,7 @@ pub struct ReadInFlight {
     pub floor: Floor,
     /// The read follows a change that the watch has reported.
     pub is_notified: bool,
+    pub is_overdue: bool,
 }
 
 impl Reads {
@@ -45,7 +46,12 @@ impl Reads {
     }
 
     pub const fn on_sent(&mut self, id: OpId, sent: Instant, floor: Floor) {
-        self.in_flight = Some(ReadInFlight { id, sent, floor, is_notified: self.notified_at.take().is_some() });
+        self.in_flight =
+            Some(ReadInFlight { id, sent, floor, is_notified: self.notified_at.take().is_some(), is_overdue: false });
+    }
+
+    pub const fn on_overdue(&mut self, read: ReadInFlight) {
+        self.in_flight = Some(ReadInFlight { is_overdue: true, ..read });
     }
 
     pub const fn on_success(&mut self, read: ReadInFlight) {

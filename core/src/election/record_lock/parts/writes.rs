@@ -56,6 +56,7 @@ pub struct WriteInFlight {
     pub kind: WriteKind,
     /// The version of the record that the write replaces.
     pub replaces: Revision,
+    pub is_overdue: bool,
 }
 
 /// A write with this process as the holder, which the store may have carried out or may still carry out.
@@ -74,8 +75,12 @@ impl Writes {
         *self.last_timestamp.insert(WallTime::from_unix_nanos(next - next.rem_euclid(MICROSECOND)))
     }
 
-    pub const fn on_sent(&mut self, write: WriteInFlight) {
-        self.in_flight = Some(write);
+    pub const fn on_sent(&mut self, id: OpId, sent: Instant, kind: WriteKind, replaces: Revision) {
+        self.in_flight = Some(WriteInFlight { id, sent, kind, replaces, is_overdue: false });
+    }
+
+    pub const fn on_overdue(&mut self, write: WriteInFlight) {
+        self.in_flight = Some(WriteInFlight { is_overdue: true, ..write });
     }
 
     pub fn await_confirmation(&mut self, write: UnconfirmedWrite) {
@@ -135,9 +140,9 @@ impl Writes {
         self.last_timestamp.is_some()
     }
 
-    /// Whether only the record can still show what became of a write.
+    /// Whether the response to a write is lost or overdue. The record can still show what became of it.
     pub fn lacks_response(&self) -> bool {
-        self.in_flight.is_none() && !self.unconfirmed.is_empty()
+        self.in_flight.is_none_or(|write| write.is_overdue) && !self.unconfirmed.is_empty()
     }
 
     /// The oldest claim that may have succeeded.

@@ -66,6 +66,7 @@ impl EtcdWorld {
             StoreFault::Slow { most, lasts } => {
                 self.add_condition(who, which, lasts, Condition::Slow { ways: Ways::Both, most })
             }
+            StoreFault::Late { by, lasts } => self.add_condition(who, which, lasts, Condition::Queued { delay: by }),
             StoreFault::Outage { kind: Outage::CutOff, lasts } => {
                 self.cut_links(CandidateTarget::Everybody, which, Ways::Both, true, lasts)
             }

@@ -161,6 +161,7 @@ impl Planner {
             FaultProfile::Restarts | FaultProfile::Copies if self.random.once_in(3) => (ttl, ttl * 2),
             FaultProfile::Restarts | FaultProfile::Copies => (ttl / 20, ttl / 2),
             FaultProfile::Overload
+            | FaultProfile::Slow
             | FaultProfile::Failovers
             | FaultProfile::Successors
             | FaultProfile::Deputies
@@ -182,6 +183,7 @@ impl Planner {
             FaultProfile::Restarts => self.drawn_from(&RESTARTS),
             FaultProfile::Copies => self.drawn_from(&COPIES),
             FaultProfile::Overload
+            | FaultProfile::Slow
             | FaultProfile::Failovers
             | FaultProfile::Successors
             | FaultProfile::Deputies

@@ -28,6 +28,7 @@ pub(super) fn plan_feature_faults(scenario: &Scenario, setup: &Setup) -> Vec<Pla
         | FaultProfile::Copies
         | FaultProfile::Updates
         | FaultProfile::Overload
+        | FaultProfile::Slow
         | FaultProfile::Failovers
         | FaultProfile::Successors
         | FaultProfile::Deputies

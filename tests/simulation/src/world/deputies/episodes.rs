@@ -231,7 +231,10 @@ impl Step {
             | Self::Deaf { lasts }
             | Self::Lost { rest: lasts }
             | Self::Store(
-                StoreFault::Cut { lasts, .. } | StoreFault::Slow { lasts, .. } | StoreFault::Outage { lasts, .. },
+                StoreFault::Cut { lasts, .. }
+                | StoreFault::Slow { lasts, .. }
+                | StoreFault::Late { lasts, .. }
+                | StoreFault::Outage { lasts, .. },
             ) => lasts,
             Self::Mend | Self::Reset => Duration::ZERO,
             Self::Machine(_) | Self::Store(StoreFault::FailsOver { .. } | StoreFault::LosesNextClaim { .. }) => {

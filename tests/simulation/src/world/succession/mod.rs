@@ -9,7 +9,8 @@ use std::time::Duration;
 use bellwether_core::election::etcd::{Call, EtcdEffect};
 use bellwether_core::election::{
     Effect, Event, HandoverRefusal, LockCheck, LockKind, NotedStandby, Notice, PublicState, Readiness, Reason,
-    RecordCall, RecordEffect, RecordWrite, SUCCESSOR_CHECK_TIMEOUT, Settings, SharedRecord,
+    RecordCall, RecordEffect, RecordWrite, SUCCESSOR_CHECK_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT_MAX, Settings,
+    SharedRecord,
 };
 use bellwether_core::ids::{Address, Identity, PodRevision, Priority, Protocol};
 use bellwether_core::time::Instant;
@@ -158,7 +159,7 @@ impl Succession {
 
     pub(super) fn on_event(&mut self, node: usize, now: Instant, event: Option<&Event>) {
         if let Some(Event::HandOver { request, .. }) = event {
-            self.members[node].asked = Some((*request, now.after(SUCCESSOR_CHECK_TIMEOUT)));
+            self.members[node].asked = Some((*request, now.after(SUCCESSOR_CHECK_TIMEOUT_MAX)));
         }
         if let Some(Event::Worker(report)) = event {
             let since = &mut self.members[node].without_worker_since;

@@ -1,0 +1,97 @@
+//! The fault profile `slow`, and its judge of progress. Every response is late, but renewals still fit into the lease. So a
+//! leader must last, a new process must take over, and the load on the store must stay about the same.
+
+use std::time::Duration;
+
+use bellwether_core::election::PublicState;
+use bellwether_core::timings::Timings;
+
+use super::{MachineFault, Store, StoreFault, World, broken};
+use crate::random::SeededRandom;
+use crate::{FaultProfile, RunOutcome, Scenario};
+
+/// Longer than any run.
+const FOR_GOOD: Duration = Duration::from_hours(1);
+/// What late timers, slow turns and the way to the store add to a renewal.
+const RENEWAL_SLACK: Duration = Duration::from_millis(400);
+/// The time that a start takes besides the store, for example until the application is healthy.
+const START_TIME: Duration = Duration::from_secs(20);
+/// The responses that a new process waits for, one after another, before it leads.
+const START_ROUND_TRIPS: u32 = 12;
+/// A leader is watched for this many leases.
+const LEASES: u32 = 4;
+
+/// The longest delay at which two round trips fit between the start of a renewal and the end of the right.
+fn longest_delay(timings: &Timings) -> Duration {
+    let left = timings.lease_ttl() - timings.safety_margin() - timings.stop_time() - timings.keepalive_interval();
+    // The leader's clock may be fast.
+    left.saturating_sub(RENEWAL_SLACK).mul_f64(0.46)
+}
+
+impl<S: Store> World<S> {
+    pub(crate) fn play_slow_store(scenario: &Scenario) -> RunOutcome {
+        let storm = Scenario { profile: FaultProfile::Storm, ..scenario.clone() };
+        let drawn = S::world(&storm);
+        let (left_out, bare) =
+            ((0..drawn.tally.faults_planned).collect(), storm.bare || drawn.store.has_other_programs());
+        let mut world = S::world(&Scenario { left_out, bare, ..storm });
+        world.store.calm_network();
+        world.tally.faults_planned = 1;
+        world.play_with(|world| {
+            world.await_leader(Duration::ZERO);
+            world.run_for(START_TIME, |_| false);
+            let usual = world.watch_leader();
+            if scenario.left_out.is_empty() {
+                world.slow_down(SeededRandom::of(scenario.seed, "slow store"), usual);
+            }
+        })
+    }
+
+    fn slow_down(&mut self, mut random: SeededRandom, usual_requests: u64) {
+        let most = self.nodes.iter().map(|node| longest_delay(&node.timings)).min().unwrap_or_default();
+        let by = if random.coin() { most } else { random.between(most / 10, most) };
+        self.run_for(random.between(Duration::ZERO, self.longest_lease()), |_| false);
+        self.note(format!("each response is {by:?} late"));
+        self.tally.count_fault("every response late");
+        (0..self.nodes.len()).for_each(|node| S::strike_store(self, node, StoreFault::Late { by, lasts: FOR_GOOD }));
+        self.watch_leader();
+        // A leader may renew twice as often, and in PostgreSQL each standby then reads twice as often.
+        let requests = self.watch_leader();
+        self.require(requests <= usual_requests * 2, format!("{requests} requests instead of {usual_requests}"));
+
+        let (rest, are_killed) = (self.longest_lease(), random.coin());
+        for node in 0..self.nodes.len() {
+            self.strike(node, if are_killed { MachineFault::Kill { rest } } else { MachineFault::Terminate { rest } });
+        }
+        self.run_for(rest, |_| false);
+        self.await_leader(self.longest_lease() * 2 + by * START_ROUND_TRIPS);
+        self.watch_leader();
+    }
+
+    fn longest_lease(&self) -> Duration {
+        self.nodes.iter().map(|node| node.timings.lease_ttl()).max().unwrap_or_default()
+    }
+
+    fn await_leader(&mut self, wait_for_store: Duration) {
+        let most = START_TIME + wait_for_store;
+        self.run_for(most, |world| world.leader().is_some());
+        self.require(self.leader().is_some(), format!("no new process leads within {most:?}"));
+        self.tally.terms += 1;
+    }
+
+    /// Checks that the leader lasts without a gap. Returns how many requests were sent meanwhile.
+    fn watch_leader(&mut self) -> u64 {
+        let ends = |world: &Self| -> u64 {
+            let from_leading = world.tally.transitions.iter().filter(|((from, ..), _)| *from == PublicState::Leading);
+            from_leading.map(|(_, count)| count).sum()
+        };
+        let (before, requests) = (ends(self), self.requests);
+        self.run_for(self.longest_lease() * LEASES, |world| ends(world) != before);
+        self.require(ends(self) == before && self.leader().is_some(), "the leader has stopped".into());
+        self.requests - requests
+    }
+
+    fn require(&mut self, holds: bool, what: String) {
+        self.record_result(if holds { Ok(()) } else { broken("a_slow_store_costs_only_time", what) });
+    }
+}
