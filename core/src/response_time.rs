@@ -36,17 +36,21 @@ impl ResponseTime {
         self.expected_max().min(latest).max(attempt_timeout)
     }
 
-    /// How long a renewal or a release may take. In etcd a renewal has two round trips. Elsewhere a write may have to
-    /// wait for the one before it, or be repeated after a conflict.
+    /// How long a keep-alive and its confirm may take, or a write that must wait for the one before it.
     pub(crate) fn of_two_round_trips(self) -> Duration {
         self.expected_max().saturating_mul(2)
     }
 
     /// A leader renews early if the renewal might otherwise end after its right, but at most twice as often as usual.
+    /// A renewal that meets a conflict takes up to four round trips.
     pub(crate) fn renewal_interval(self, timings: &Timings) -> Duration {
-        let right = timings.lease_ttl().saturating_sub(timings.safety_margin() + timings.stop_time());
         let usual = timings.keepalive_interval();
-        right.saturating_sub(self.of_two_round_trips()).clamp(usual / 2, usual)
+        timings.right().saturating_sub(self.0.saturating_mul(4)).clamp(usual / 2, usual)
+    }
+
+    /// Whether a renewal still ends in time after a conflict with each of three standbys.
+    pub(crate) fn allows_several_conflicts(self, timings: &Timings) -> bool {
+        self.0.saturating_mul(10) < timings.right().saturating_sub(timings.keepalive_interval())
     }
 
     /// How long a process that ends tries to release its lock.

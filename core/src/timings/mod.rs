@@ -188,6 +188,12 @@ impl Timings {
         Self { stop_time: Duration::ZERO, ..self }.shortened_to(lease_ttl)
     }
 
+    /// How long a leader may lead after it has sent a renewal.
+    #[must_use]
+    pub fn right(&self) -> Duration {
+        self.lease_ttl.saturating_sub(self.safety_margin + self.stop_time)
+    }
+
     /// How long a process that ends tries to release its lock. With a deputy the lease is long, and the deputy may be
     /// stopping too. The first attempt may meet a dead connection.
     pub(crate) fn last_release_time(&self) -> Duration {

@@ -198,15 +198,13 @@ fn an_ambiguous_claim_is_settled_by_claiming_again() {
 }
 
 #[test]
-fn a_claim_that_times_out_is_claimed_again_and_its_late_answer_ignored() {
+fn the_late_answer_to_an_overdue_claim_counts() {
     let mut scene = CandidateTest::new().heir();
     scene.rival_dies();
     let first = scene.take(Operation::Claim);
     let late = scene.apply(&first);
     scene.pass(R);
     scene.event(late);
-    assert!(!scene.leads(), "the claim has timed out, so its answer is ignored");
-    scene.live(Duration::from_secs(1));
     assert!(scene.leads());
 }
 

@@ -305,7 +305,7 @@ fn a_key_that_was_hedged_into_both_stores_does_not_make_them_one() {
     scene.other_cluster = Some((EndpointId(1), same_id()));
     let mut scene = scene.after_first_read();
     for operation in [Operation::Grant, Operation::Register] {
-        scene.pass(HEDGE);
+        scene.pass(if operation == Operation::Grant { HEDGE } else { HEDGE * 2 });
         let (first, hedge) = (scene.take(operation), scene.take(operation));
         scene.apply(&hedge);
         scene.deliver(&first);

@@ -402,12 +402,12 @@ fn a_claim_given_up_for_a_rival_and_applied_late_leads_all_the_same() {
 }
 
 #[test]
-fn a_stream_dropped_after_a_timeout_opens_no_window_but_its_successors_end_does() {
+fn the_end_of_an_overdue_stream_opens_no_window_but_its_successors_end_does() {
     let mut scene = CandidateTest::new().leader();
     let slow = scene.until_next_keep_alive();
     scene.take(Operation::KeepAlive);
     scene.pass(R);
-    assert!(scene.is_closed(slow));
+    scene.end_stream(slow);
     assert_eq!(scene.told(|notice| matches!(notice, Notice::StreamEnded { .. })), 0);
     let refused = scene.until_next_keep_alive();
     scene.end_stream(refused);

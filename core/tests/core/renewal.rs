@@ -191,37 +191,55 @@ fn a_new_lease_starts_without_until() {
 }
 
 #[test]
-fn an_attempt_has_its_time_and_then_its_stream_is_dropped() {
+fn an_overdue_attempt_is_repeated_on_another_stream_and_given_up_at_the_limit() {
     let mut scene = CandidateTest::new().leader();
     let stream = scene.until_next_keep_alive();
     let slow = scene.take(Operation::KeepAlive);
     let late = scene.apply(&slow);
     scene.pass(R - NANO);
-    assert!(!scene.is_closed(stream));
+    assert_eq!(failed(&scene, RenewalFailure::Timeout), 0);
     scene.pass(NANO);
-    assert!(scene.is_closed(stream));
     assert_eq!(failed(&scene, RenewalFailure::Timeout), 1);
-    let before = scene.lead().until;
-    scene.event(late);
-    assert!(!scene.is_pending(Operation::Confirm), "a late answer is ignored");
-    assert_eq!(scene.lead().until, before);
     assert_ne!(scene.until_next_keep_alive(), stream);
+    assert!(!scene.is_closed(stream));
+    scene.pass(R * 3);
+    assert!(scene.is_closed(stream));
+    scene.event(late);
+    assert!(!scene.is_pending(Operation::Confirm));
 }
 
 #[test]
-fn keep_alive_and_confirm_share_one_attempts_time() {
+fn a_late_renewal_counts_from_its_own_sending() {
+    for is_confirm_late in [false, true] {
+        let mut scene = CandidateTest::new().leader();
+        scene.until_next_keep_alive();
+        let sent = scene.now().boot;
+        if is_confirm_late {
+            scene.answer(Operation::KeepAlive);
+        }
+        scene.pass(R + R / 2);
+        assert_eq!(failed(&scene, RenewalFailure::Timeout), 1);
+        if !is_confirm_late {
+            scene.answer(Operation::KeepAlive);
+        }
+        scene.answer(Operation::Confirm);
+        assert_eq!(scene.lead().until.boot(), sent.after(T - M));
+    }
+}
+
+#[test]
+fn an_overdue_confirm_does_not_count_after_a_release() {
     let mut scene = CandidateTest::new().leader();
-    let stream = scene.until_next_keep_alive();
-    scene.pass(R - MILLI);
+    scene.until_next_keep_alive();
     scene.answer(Operation::KeepAlive);
     let confirm = scene.take(Operation::Confirm);
     let late = scene.apply(&confirm);
-    scene.pass(MILLI);
-    assert_eq!(failed(&scene, RenewalFailure::Timeout), 1);
-    assert!(scene.is_closed(stream));
-    let before = scene.lead().until;
+    scene.pass(R);
+    scene.event(bellwether_core::election::Event::Resign { cooldown: Duration::ZERO });
+    scene.settle_answers();
+    scene.answer(Operation::DeleteLock);
     scene.event(late);
-    assert_eq!(scene.lead().until, before);
+    assert!(!scene.leads());
 }
 
 #[test]

@@ -54,6 +54,7 @@ impl RecordLock {
             self.entry.cancel_write();
         }
         if is_change {
+            self.entry.on_record_changed(self.observed.standbys() == line);
             if source == Source::Answer && !self.reads.is_notified() {
                 self.watch.expect_event_by(now.boot.after(self.overdue_after()));
             }

@@ -71,7 +71,14 @@ impl RecordLock {
 
     /// `None` if this candidate has nothing to write, or must not write, or finds no place.
     pub(super) fn due_entry_delay_max(&self) -> Option<Duration> {
-        self.entry_delay_max().filter(|_| self.is_led() && self.wanted_standbys().is_some())
+        self.entry_delay_max()
+            .filter(|_| self.is_led() && !self.endangers_renewal() && self.wanted_standbys().is_some())
+    }
+
+    /// Each write of a standby can make the leader read and repeat its renewal. If the store is too slow for several such
+    /// conflicts, only one standby writes between two renewals.
+    fn endangers_renewal(&self) -> bool {
+        !self.entry.follows_holder() && !self.response_time.allows_several_conflicts(&self.settings.timings)
     }
 
     /// `None` if this candidate has nothing to write.

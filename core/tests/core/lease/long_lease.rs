@@ -66,6 +66,7 @@ fn stopping_with_a_late_claim() -> (LeaseCandidateTest, RecordRequest) {
 #[test]
 fn a_standby_that_stops_rules_its_late_claim_out_with_a_few_writes() {
     let (mut stage, claim) = stopping_with_a_late_claim();
+    stage.give_up(&claim);
     stage.live(T / 3);
     assert!(stage.exited && stage.sent < 10, "{} requests", stage.sent);
     stage.carry_out(&claim);
@@ -97,7 +98,8 @@ fn it_warns_if_it_may_leave_the_lock_held() {
 #[test]
 fn the_refusal_of_a_later_write_does_not_end_the_wait_for_the_claim() {
     let (mut stage, claim) = with_a_late_claim();
-    stage.pass(T / 4);
+    stage.give_up(&claim);
+    stage.pass(T / 10);
     stage.fail(error(RecordErrorKind::Refused));
     stage.event(Event::Stop);
     assert!(!stage.exited);

@@ -21,10 +21,13 @@ fn throttled() -> RecordError {
 fn a_renewal_that_only_the_watch_shows_counts_from_when_it_was_sent() {
     let mut stage = LeaseCandidateTest::leader();
     let before = stage.until();
-    // The renewal times out and is repeated. Then the first of the two is carried out.
+    // The renewal is given up and repeated. Then the first of the two is carried out.
     stage.pass(T / 3 + SECOND * 3);
-    assert_eq!(stage.requests().len(), 2);
     let first = stage.take();
+    assert_eq!(stage.requests().len(), 0, "an overdue renewal is not repeated");
+    stage.give_up(&first);
+    stage.pass(SECOND);
+    assert_eq!(stage.requests().len(), 1);
     stage.carry_out(&first);
     stage.deliver_changes();
     assert_eq!(stage.until(), before.after(T / 3));

@@ -144,6 +144,14 @@ impl<S: TestStore> CandidateTest<S> {
         self.requests.clear();
     }
 
+    /// The adapter has found a connection that works, and stops waiting for this request.
+    pub fn give_up(&mut self, request: &RecordRequest) {
+        self.event(Event::Record(RecordEvent::Answered {
+            id: request.id,
+            result: Err(error(RecordErrorKind::Unknown)),
+        }));
+    }
+
     /// The store carries out the request now. The returned event is its answer, which a test can deliver at any
     /// time.
     pub fn carry_out(&mut self, request: &RecordRequest) -> Event {
@@ -164,8 +172,7 @@ impl<S: TestStore> CandidateTest<S> {
     pub fn lose_answer(&mut self) {
         let request = self.take();
         self.carry_out(&request);
-        let result: Result<RecordAnswer, _> = Err(error(RecordErrorKind::Unknown));
-        self.event(Event::Record(RecordEvent::Answered { id: request.id, result }));
+        self.give_up(&request);
     }
 
     /// The oldest request fails, and is not carried out.

@@ -75,7 +75,10 @@ fn a_leader_whose_right_has_ended_waits_like_the_others_although_the_record_name
     let term = stage.term();
     stage.fail_over(server(2, 2), 0);
     stage.pass(T - M);
-    stage.lose_all();
+    while !stage.requests().is_empty() {
+        let lost = stage.take();
+        stage.give_up(&lost);
+    }
     stage.live(T);
     assert!(!stage.leads() && stage.record().written_on == server(1, 1));
     assert_eq!(stage.last_reason(), Some(Reason::LeaseLost));

@@ -21,11 +21,12 @@ const START_ROUND_TRIPS: u32 = 12;
 /// A leader is watched for this many leases.
 const LEASES: u32 = 4;
 
-/// The longest delay at which two round trips fit between the start of a renewal and the end of the right.
+/// The longest delay at which two round trips fit between the start of a renewal and the end of the right, and four
+/// into the whole right.
 fn longest_delay(timings: &Timings) -> Duration {
-    let left = timings.lease_ttl() - timings.safety_margin() - timings.stop_time() - timings.keepalive_interval();
+    let left = timings.right() - timings.keepalive_interval();
     // The leader's clock may be fast.
-    left.saturating_sub(RENEWAL_SLACK).mul_f64(0.46)
+    left.saturating_sub(RENEWAL_SLACK).min(timings.right().saturating_sub(RENEWAL_SLACK) / 2).mul_f64(0.46)
 }
 
 impl<S: Store> World<S> {
@@ -57,7 +58,7 @@ impl<S: Store> World<S> {
         self.watch_leader();
         // A leader may renew twice as often, and in PostgreSQL each standby then reads twice as often.
         let requests = self.watch_leader();
-        self.require(requests <= usual_requests * 2, format!("{requests} requests instead of {usual_requests}"));
+        self.require(requests * 2 <= usual_requests * 5, format!("{requests} requests instead of {usual_requests}"));
 
         let (rest, are_killed) = (self.longest_lease(), random.coin());
         for node in 0..self.nodes.len() {

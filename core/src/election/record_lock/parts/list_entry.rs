@@ -13,6 +13,8 @@ pub struct ListEntry {
     seniority: Seniority,
     /// When to enter the list, or to correct the entry.
     write_at: Option<Instant>,
+    /// No standby has changed the list since the holder's last write.
+    follows_holder: bool,
 }
 
 /// How long a process has taken part.
@@ -31,7 +33,7 @@ pub enum Seniority {
 }
 
 impl ListEntry {
-    pub const NEW: Self = Self { seniority: Seniority::New, write_at: None };
+    pub const NEW: Self = Self { seniority: Seniority::New, write_at: None, follows_holder: false };
 
     pub fn on_list_seen(&mut self, list: &[NotedStandby], me: &Settings, readiness: Readiness, holds_lock: bool) {
         let entry = list.iter().find(|standby| standby.identity == me.identity);
@@ -47,6 +49,14 @@ impl ListEntry {
             let gave_way = list.iter().all(|standby| standby.readiness == Readiness::Ready);
             self.seniority = if gave_way { Seniority::New } else { Seniority::Listed };
         }
+    }
+
+    pub const fn on_record_changed(&mut self, is_list_unchanged: bool) {
+        self.follows_holder = is_list_unchanged;
+    }
+
+    pub const fn follows_holder(&self) -> bool {
+        self.follows_holder
     }
 
     pub fn settle(&mut self) {
