@@ -23,6 +23,7 @@ mod error;
 mod event_source;
 mod event_stream;
 mod info;
+mod job_requests;
 mod limits;
 mod listener;
 mod owner_request;

@@ -10,6 +10,7 @@ use super::answer::ViewSnapshot;
 use super::cached_answer::CachedAnswer;
 use super::clock::Clock;
 use super::info::SidecarInfo;
+use super::job_requests::JobRequests;
 use super::promises::{Promises, ReleaseHold};
 use super::push_slots::PushSlots;
 use super::rollout_probe::RolloutProbe;
@@ -48,7 +49,8 @@ pub struct Shared {
     promises: Arc<Promises>,
     workers: Arc<SharedWorkers>,
     pub(super) metrics: Arc<Metrics>,
-    pub(super) jobs: Jobs,
+    pub(super) jobs: Arc<Jobs>,
+    pub(super) job_requests: JobRequests,
     running_jobs: RunningJobs,
     pub(super) locks: LockClient,
     pub(super) reader: Arc<StoreReader>,
@@ -94,7 +96,8 @@ impl Shared {
             push_slots: PushSlots::new(Arc::clone(&metrics)),
             cached_answer: Mutex::new(None),
             metrics,
-            jobs,
+            jobs: Arc::new(jobs),
+            job_requests: JobRequests::default(),
             running_jobs: RunningJobs::new(clock),
             locks,
             reader,

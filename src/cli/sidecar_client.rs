@@ -10,7 +10,7 @@ use crate::input::HumanDuration;
 use crate::settings::ApiAddress;
 use crate::settings::wanted::WantedSidecar;
 
-/// How long to wait for a sidecar. The sidecar waits up to 3 s for its store.
+/// How long to wait for a sidecar. The sidecar waits up to 3.5 s for its store.
 pub(super) const SIDECAR_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Why a request got no answer, in one sentence.

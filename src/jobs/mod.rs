@@ -2,16 +2,19 @@
 //! `bellwether once` without a sidecar.
 
 mod answer;
+mod clients;
 pub mod schedule;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bellwether_core::response_time::ResponseTime;
 use tracing::warn;
 
 pub(crate) use self::answer::{ASK_AGAIN, STILL_RUNNING};
 pub use self::answer::{AnswerJson, RunJson};
 use self::answer::{report_text, warning_text};
+pub use self::clients::WaitingClients;
 use crate::clock;
 use crate::election::{Holder, RecordSpec};
 use crate::ids::Identity;
@@ -24,9 +27,8 @@ use crate::stores::contract::{ConditionalWrite, NamedRecord, Records, Store, Sto
 use crate::stores::formats::job::{UnreadableJob, read_record, record_json};
 use crate::time::WallTime;
 
-/// The time limit for all calls to the store for one request. By default, a renewal of the lock gets no more time
-/// either.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// A call that takes longer counts as an outage, unless the store is always that slow. The store limits each call itself.
+const OVERDUE_AFTER: Duration = Duration::from_secs(3);
 
 /// The records of an election's jobs.
 #[derive(Debug)]
@@ -35,6 +37,8 @@ pub struct Jobs {
     /// The purpose of a write that begins a run.
     claim: WritePurpose,
     memory: Mutex<JobMemory>,
+    read_time: Mutex<ResponseTime>,
+    write_time: Mutex<ResponseTime>,
 }
 
 /// Why a request got no answer about the run. A write may have been done nevertheless.
@@ -95,7 +99,13 @@ impl Jobs {
     /// Connects to nothing before the first request.
     #[must_use]
     pub fn of_sidecar(store: &dyn Store, me: &Identity) -> Self {
-        Self { records: store.records(), claim: WritePurpose::Claim, memory: Mutex::new(JobMemory::new(me.clone())) }
+        Self {
+            records: store.records(),
+            claim: WritePurpose::Claim,
+            memory: Mutex::new(JobMemory::new(me.clone())),
+            read_time: Mutex::default(),
+            write_time: Mutex::default(),
+        }
     }
 
     /// The same for a process that takes no part in the election.
@@ -105,7 +115,7 @@ impl Jobs {
     }
 
     /// Decides whether a start may begin. While a command runs, such requests renew its run. `obstacle`: why no run may
-    /// begin here now.
+    /// begin here now. With `clients`, a run begins only while one of them waits for the answer.
     ///
     /// # Errors
     /// When the job is refused, or the store does not answer. In the second case the run may have been given out
@@ -115,9 +125,11 @@ impl Jobs {
         job: &JobName,
         ask: &StartRequest,
         obstacle: Option<&str>,
+        clients: Option<&WaitingClients>,
     ) -> Result<StartAnswer, JobError> {
         let task = JobTask::Start { ask: ask.clone(), may_begin: obstacle.is_none() };
-        let answer = self.request(job, task, obstacle.unwrap_or_default()).await?.expect("each start gets an answer");
+        let answer =
+            self.request(job, task, obstacle.unwrap_or_default(), clients).await?.expect("each start gets an answer");
         let once::JobAnswer { decision, record, read, reports, written_report } = *answer;
         // An application may not read the report in its answer.
         if let Some(report) = report_text(written_report.as_slice(), &record) {
@@ -159,7 +171,7 @@ impl Jobs {
         ending: Ending,
     ) -> Result<Option<JobRecord>, JobError> {
         let task = JobTask::End { run, taken_by: taken_by.cloned(), ending };
-        Ok(self.request(job, task, "").await?.map(|answer| answer.record))
+        Ok(self.request(job, task, "", None).await?.map(|answer| answer.record))
     }
 
     /// Removes a job's record, also one that cannot be read. Its next run may begin at once. `false`: there was none.
@@ -168,7 +180,7 @@ impl Jobs {
     /// When the store does not answer.
     pub async fn forget(&self, job: &JobName) -> Result<bool, JobError> {
         self.memory().forget(job);
-        self.in_time(async {
+        self.noting_silence(async {
             let mut first_run = None;
             for _ in 0..TRIES_MAX {
                 let Some(Stored { version, content }) = self.records.read(job).await?.stored else { return Ok(false) };
@@ -196,7 +208,7 @@ impl Jobs {
         if self.records.need_rights_of_their_own() && self.memory().is_empty() {
             return Ok(Vec::new());
         }
-        self.in_time(async { Ok(readable(self.records.list().await?)) }).await
+        self.noting_silence(async { Ok(readable(self.records.list().await?)) }).await
     }
 
     async fn request(
@@ -204,12 +216,13 @@ impl Jobs {
         job: &JobName,
         task: JobTask,
         obstacle: &str,
+        clients: Option<&WaitingClients>,
     ) -> Result<Option<Box<once::JobAnswer>>, JobError> {
         if !matches!(&task, JobTask::Start { ask, .. } if ask.taken_by.is_none()) {
             self.records.expect_renewal(job);
         }
         let mut request = JobRequest::new(job.clone(), task);
-        let ended = self.in_time(self.carry_out(job, &mut request)).await;
+        let ended = self.noting_silence(self.carry_out(job, &mut request, clients)).await;
         let ended = ended.inspect_err(|error| request.on_failure(&mut self.memory(), !error.is_final()))?;
         ended.map_err(|stop| match stop {
             JobObstacle::MayNotBegin => JobError::MayNotBegin(obstacle.to_owned()),
@@ -223,12 +236,13 @@ impl Jobs {
         &self,
         job: &JobName,
         request: &mut JobRequest,
+        clients: Option<&WaitingClients>,
     ) -> Result<Result<Option<Box<once::JobAnswer>>, JobObstacle>, JobError> {
-        let mut step = JobStep::Read;
+        let mut step = request.first_step(&mut self.memory(), clock::now());
         loop {
             step = match step {
                 JobStep::Read => {
-                    let Lookup { server, stored } = self.records.read(job).await?;
+                    let Lookup { server, stored } = self.timed(job, &self.read_time, self.records.read(job)).await?;
                     let parse = |Stored { version, content }: Stored<Vec<u8>>| {
                         read_record(&content).map(|content| Stored { version, content })
                     };
@@ -241,10 +255,16 @@ impl Jobs {
                 }
                 JobStep::Write(write) => {
                     let JobWrite { unchanged, record, begins_run } = *write;
+                    if let Some(clients) = clients.filter(|_| begins_run)
+                        && !clients.has_any_soon().await
+                    {
+                        request.on_failure(&mut self.memory(), false);
+                        return Ok(Err(JobObstacle::MayNotBegin));
+                    }
                     let purpose = if begins_run { self.claim } else { WritePurpose::Update };
                     let write =
                         ConditionalWrite { unchanged, content: record_json(&record), shown: shown(&record), purpose };
-                    let version = self.records.replace(job, &write).await?;
+                    let version = self.timed(job, &self.write_time, self.records.replace(job, &write)).await?;
                     request.on_written(&mut self.memory(), version, clock::now())
                 }
                 JobStep::Done(answer) => return Ok(Ok(answer)),
@@ -253,10 +273,29 @@ impl Jobs {
         }
     }
 
-    async fn in_time<T>(&self, calls: impl Future<Output = Result<T, JobError>>) -> Result<T, JobError> {
-        let late = |_elapsed| StoreError::Unavailable(format!("there was no answer within {ANSWER_TIMEOUT:?}"));
-        let result =
-            tokio::time::timeout(ANSWER_TIMEOUT, calls).await.unwrap_or_else(|elapsed| Err(late(elapsed).into()));
+    async fn timed<T, E>(
+        &self,
+        job: &JobName,
+        usual: &Mutex<ResponseTime>,
+        call: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let usual = || usual.lock().unwrap_or_else(PoisonError::into_inner);
+        let (sent, overdue_after) = (clock::now().boot, usual().expected_max().max(OVERDUE_AFTER));
+        let mut call = std::pin::pin!(call);
+        let result = if let Ok(result) = tokio::time::timeout(overdue_after, &mut call).await {
+            result
+        } else {
+            // Another request may get its response first, and the waits after an outage count from its end.
+            self.memory().note_overdue(job, clock::now());
+            let result = call.await;
+            self.memory().note_overdue(job, clock::now());
+            result
+        };
+        result.inspect(|_| usual().note(clock::now().boot.since(sent)))
+    }
+
+    async fn noting_silence<T>(&self, calls: impl Future<Output = Result<T, JobError>>) -> Result<T, JobError> {
+        let result = calls.await;
         if let Err(JobError::Store(StoreError::Unavailable(_))) = result {
             self.memory().note_silence(clock::now());
         }

@@ -15,11 +15,9 @@ use tokio::time::sleep;
 use super::ExpiryOperation::Move;
 use super::FailoverOperation::Rewrite;
 use super::{Answer, Call, Capabilities, Claim, Failure, Operation, Subject};
-use crate::clock;
 use crate::ids::{Epoch, Server};
 use crate::protections::Protection;
 use crate::stores::contract::{Answers, Claims, Releases, alone};
-use crate::timestamps::millis;
 
 /// A sidecar's later claims are checked this long after them, so that none waits and many share one check.
 const CHECK_DELAY: Duration = Duration::from_secs(1);
@@ -171,15 +169,13 @@ impl EpochGuard {
     }
 
     async fn check_and_claim(&self, call: Call, timeout: Duration) -> Result<Answer, Failure> {
-        let (began, before) = (clock::now().boot, self.epoch());
-        // Whole milliseconds, because a message may name the limit.
-        let rest = || timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
+        let before = self.epoch();
         let mut warning = self.check(call.server, timeout).await?;
         // Such a store notes only an epoch that a process has.
         if self.epoch() != before && !self.keeps_epoch_of_leader() {
-            warning = self.check(call.server, rest()).await?;
+            warning = self.check(call.server, timeout).await?;
         }
-        let answer = self.claims.call(self.with_epoch(call), rest()).await?;
+        let answer = self.claims.call(self.with_epoch(call), timeout).await?;
         self.has_claimed.store(true, Ordering::Relaxed);
         // A refusal of the claim itself has said what is wrong.
         if let Some(warning) = warning {

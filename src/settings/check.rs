@@ -11,7 +11,7 @@ flags! {
     pub struct CheckFlags {
         /// The output format: table or json [default: table]
         output: Flag<StatusFormat> = Takes::word("FORMAT", FORMATS).with(|it| it.short('o')),
-        /// How long to wait for each response of the store or of a name server [default: 3s]
+        /// How long to wait for each response of the store or of a name server [default: 10s]
         timeout: Flag<Duration> = Takes::duration(),
         run: RunFlags,
     }

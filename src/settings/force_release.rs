@@ -21,7 +21,7 @@ flags! {
         /// The leader's --keepalive-interval, if it is longer than the default. Leaders with --lock queue, and of version
         /// 0.4.0 or older, do not publish theirs [default: that of the sidecar beside this command]
         keepalive_interval: Flag<Duration> = Takes::duration(),
-        /// How long to wait for each response of the store [default: 3s]
+        /// How long to wait for each response of the store [default: 10s]
         timeout: Flag<Duration> = Takes::duration(),
         store: StoreFlags,
     }

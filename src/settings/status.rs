@@ -11,8 +11,8 @@ use crate::input::{ConfigFault, Faults, Flag, StoreEnvironment, Takes, flags};
 use crate::stores::contract::{Store, SurveyScope};
 use crate::stores::settings::StoreFlags;
 
-/// For each server. It includes the connection, TLS and the slow hash of a password, across a network.
-pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(3);
+/// For each server. It includes the connection, TLS, the slow hash of a password, and 5 s for a silent name server.
+pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A sidecar that reads its store can wait 4 s for one server, and then still try another.
 const SIDECARS_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -37,7 +37,7 @@ flags! {
         /// changes. JSON output has one line for each status
         watch: Flag<bool> = Takes::nothing().with(|it| it.short('w')),
         api: ApiFlags,
-        /// How long to wait for a response [default: 1s for a sidecar, 5s if it reads its store, 3s for each server of a
+        /// How long to wait for a response [default: 1s for a sidecar, 5s if it reads its store, 10s for each server of a
         /// store]
         timeout: Flag<Duration> = Takes::duration(),
         store: StoreFlags,

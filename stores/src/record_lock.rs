@@ -18,7 +18,7 @@ const REPORTS_MAX: usize = 16;
 
 /// One process's access to the record.
 pub(crate) trait RecordAccess: Send + Sync + 'static {
-    /// Carries out one call, and ends within `timeout`. A read and a write may run at the same time.
+    /// Carries out one call. `timeout` is the attempt timeout. A read and a write may run at the same time.
     fn call<'a>(
         &'a self,
         call: RecordCall,

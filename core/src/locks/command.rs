@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::messages::{Grant, REPLY_TIMEOUT, Reply, RequestKind};
+use super::unknown_reason::STORE_IS_SLOW;
 use crate::command::{ActionOf, CommandAction, CommandEnd, CommandMachine, MaxRun, StopTimes, TIMED_OUT};
 use crate::ids::Revision;
 use crate::time::{ClockReading, Instant, Until};
@@ -23,6 +24,9 @@ const STOP_TIMES_PER_ANSWER: u32 = 4;
 const KEEPS_PER_STOP_TIME: u32 = 3;
 /// The longest wait of one request. Only a reply can say that the store does not answer.
 const WAIT_MAX: Duration = Duration::from_secs(5);
+/// `--wait` is for a held lock. A store that is slow, but has not failed, gets this much longer: enough for twenty round
+/// trips of 3 s.
+const SLOW_STORE_MAX: Duration = Duration::from_mins(1);
 /// Between two requests to take the lock.
 const ASK_INTERVAL: Duration = Duration::from_millis(250);
 /// A sidecar that starts with the command may need so long. After that, a person is told why nothing happens.
@@ -137,6 +141,8 @@ struct Taking {
     unknown_since: Option<Instant>,
     /// Since when each reply has been a grant that is too short.
     short_since: Option<Instant>,
+    /// The last request was too short for a slow store.
+    awaits_store: bool,
     has_told_wait: bool,
 }
 
@@ -149,6 +155,7 @@ impl LockCommand {
             settled_by: None,
             unknown_since: None,
             short_since: None,
+            awaits_store: false,
             has_told_wait: false,
         });
         let mut command =
@@ -159,6 +166,9 @@ impl LockCommand {
 
     fn on_reply_to_take(&mut self, now: ClockReading, sent: ClockReading, mut taking: Taking, reply: CommandReply) {
         let is_over = taking.deadline.is_some_and(|at| now.boot >= at);
+        let has_patience = taking.deadline.is_some_and(|at| now.boot < at.after(SLOW_STORE_MAX));
+        taking.awaits_store =
+            has_patience && matches!(&reply, CommandReply::Unknown(why, _) if why.contains(STORE_IS_SLOW));
         let short_since = taking.short_since.take().unwrap_or(now.boot);
         let (why, ends_in) = match reply {
             CommandReply::Granted(grant) if grant.valid_for < VALID_FOR_START => {
@@ -192,7 +202,7 @@ impl LockCommand {
         if let Some(time) = ends_in.filter(|_| is_over) {
             taking.settled_by.get_or_insert(now.boot.after(time + REPLY_TIMEOUT));
         }
-        if is_over && taking.settled_by.is_none_or(|at| now.boot >= at) {
+        if is_over && !taking.awaits_store && taking.settled_by.is_none_or(|at| now.boot >= at) {
             return self.release(now, CommandResult::Unknown(why));
         }
         let unknown_for = now.boot.since(*taking.unknown_since.get_or_insert(sent.boot));
@@ -261,8 +271,8 @@ impl CommandMachine for LockCommand {
         }
         self.request = RequestState::Sent(now);
         self.actions.push_back(CommandAction::Ask(match self.phase {
-            Phase::Taking(Taking { deadline, .. }) => {
-                let wait = deadline.map_or(WAIT_MAX, |at| at.since(now.boot).min(WAIT_MAX));
+            Phase::Taking(Taking { deadline, awaits_store, .. }) => {
+                let wait = deadline.filter(|_| !awaits_store).map_or(WAIT_MAX, |at| at.since(now.boot).min(WAIT_MAX));
                 RequestKind::Take { of: self.of, wait, valid_for: VALID_FOR }
             }
             Phase::Running(Running { token, .. }) => RequestKind::Keep { token, valid_for: VALID_FOR },

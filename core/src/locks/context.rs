@@ -11,7 +11,7 @@ use super::messages::{Counts, LockEffect, LockNotice, LockSettings, REPLY_TIMEOU
 use super::peers::Peers;
 use super::schedule::Schedule;
 use super::session::Session;
-use super::unknown_reason::UnknownReason;
+use super::unknown_reason::{STORE_IS_SLOW, UnknownReason};
 use super::upkeep::Upkeep;
 use super::watch::Watch;
 use crate::ids::Revision;
@@ -173,6 +173,6 @@ impl Context {
     /// Why a request has had no result in time.
     pub(super) fn why_no_answer(&self) -> UnknownReason {
         let failure = self.failure.as_ref().or(self.failure_of_name.as_ref().map(|(_, why)| why));
-        UnknownReason::Store(failure.cloned().unwrap_or_else(|| "the store has not answered in time".into()))
+        UnknownReason::Store(failure.cloned().unwrap_or_else(|| STORE_IS_SLOW.into()))
     }
 }

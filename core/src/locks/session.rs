@@ -404,14 +404,16 @@ impl OpenSession {
         let until = Until::from_renewal(sent, lease, margin);
         // No answer outlasts the right. An owner needs a part of each answer to stop its work, and cannot tell a late
         // renewal from an outage.
-        let half = timings.lease_ttl().saturating_sub(timings.safety_margin()) / 2;
+        let right = timings.lease_ttl().saturating_sub(timings.safety_margin());
+        // If the next renewal is as slow as this one, it must still end before the last third.
+        let latest = (right * 2 / 3).saturating_sub(now.boot.since(sent.boot)).min(right / 2);
         Self {
             id,
             version,
             granted_in,
             until,
             renewed: sent.boot,
-            step: Step::Renew(sent.boot.after(timings.keepalive_interval().min(half))),
+            step: Step::Renew(sent.boot.after(timings.keepalive_interval().min(latest))),
         }
     }
 

@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use crate::ids::Identity;
 
+/// The reason while the calls to the store are still open, and none has failed. Each release words it so.
+pub(super) const STORE_IS_SLOW: &str = "the store has not answered in time";
+
 /// Why it is not known whether an owner can have a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum UnknownReason {

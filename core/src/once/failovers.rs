@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::history::JOBS_MAX;
-use super::job::JobName;
+use super::job::{JobName, RunId};
 use super::record::{JobRecord, RunState};
 use crate::ids::Server;
 use crate::protections::Protection;
@@ -29,6 +29,8 @@ struct LastAnswer {
     /// When the wait began, for a record that the new server has written since. That write does not end the wait: it
     /// can be the end of an earlier run, or a report, while the command of a lost run still runs.
     waits_since: Option<Instant>,
+    /// A renewal has replaced this version, or may have.
+    is_used: bool,
 }
 
 impl LastAnswer {
@@ -46,7 +48,7 @@ impl LastAnswer {
 impl Failovers {
     /// Notes an answer, and returns the record to decide by.
     pub(super) fn note(&mut self, job: &JobName, found: Lookup<JobRecord>, now: Instant) -> Option<JobRecord> {
-        let mut answer = LastAnswer { found, lost: None, waits_since: None };
+        let mut answer = LastAnswer { found, lost: None, waits_since: None, is_used: false };
         let before = self.jobs.remove(job);
         if let Some(before) = &before {
             let follows_failover = before.is_old() || before.found.server.timeline < answer.found.server.timeline;
@@ -74,6 +76,13 @@ impl Failovers {
         record
     }
 
+    /// The last answer, if it shows this run and is probably still true.
+    pub(super) fn take_for_renewal(&mut self, job: &JobName, run: RunId) -> Option<&Lookup<JobRecord>> {
+        let answer =
+            self.jobs.get_mut(job).filter(|it| !it.is_old() && it.newest().is_some_and(|last| last.run == run))?;
+        (!std::mem::replace(&mut answer.is_used, true)).then_some(&answer.found)
+    }
+
     pub(super) const fn note_silence(&mut self, now: Instant) {
         self.disturbed_at = Some(now);
     }
@@ -99,7 +108,7 @@ mod tests {
 
     use super::*;
     use crate::ids::{Identity, Revision};
-    use crate::once::{JobInterval, KeepAlive, RunId, StartRequest, StartVerdict, rules};
+    use crate::once::{JobInterval, KeepAlive, StartRequest, StartVerdict, rules};
     use crate::records::Version;
     use crate::time::WallTime;
 

@@ -5,7 +5,7 @@ use super::failovers::Failovers;
 use super::history::{History, JOBS_MAX};
 use super::job::{JobName, RunId, StartRequest};
 use super::record::JobRecord;
-use super::rules::{self, Ending, RefusalReason, StartVerdict, UnknownStartReason};
+use super::rules::{self, Ending, ObservedJob, RefusalReason, StartVerdict, UnknownStartReason};
 use super::trouble::Report;
 use crate::ids::Identity;
 use crate::records::{Lookup, Stored, Unchanged, Version};
@@ -45,6 +45,12 @@ impl JobMemory {
     /// The job's record is being removed on purpose, so its last write must not count as lost.
     pub fn forget(&mut self, job: &JobName) {
         self.failovers.forget(job);
+    }
+
+    /// A call about this job is overdue. That counts as an outage, also if its response still comes.
+    pub fn note_overdue(&mut self, job: &JobName, now: ClockReading) {
+        self.note_silence(now);
+        self.history.store_failed(job, None);
     }
 
     /// A call has got no answer. A failover begins like that.
@@ -139,7 +145,7 @@ pub enum JobObstacle {
     Contended,
 }
 
-/// One request. Its first step is [`JobStep::Read`].
+/// One request.
 #[derive(Debug)]
 pub struct JobRequest {
     job: JobName,
@@ -174,6 +180,18 @@ impl JobRequest {
     #[must_use]
     pub const fn new(job: JobName, task: JobTask) -> Self {
         Self { job, task, tries: 0, state: State::Reading }
+    }
+
+    /// A renewal replaces the version that this process has seen last, so that it takes one round trip. If that version is
+    /// outdated, the write fails and a read follows. Each other request begins with a read.
+    pub fn first_step(&mut self, memory: &mut JobMemory, now: ClockReading) -> JobStep {
+        let JobTask::Start { ask, .. } = &self.task else { return JobStep::Read };
+        let Some(last) = memory.failovers.take_for_renewal(&self.job, ask.run) else { return JobStep::Read };
+        let read = last.stored.as_ref().map(|stored| stored.content.clone());
+        let seen = ObservedJob { record: read.as_ref(), ..ObservedJob::default() };
+        let StartVerdict::Continue(record) = rules::ask(&memory.me, ask, seen, now.wall) else { return JobStep::Read };
+        let write = JobWrite { unchanged: last.unchanged(), record, begins_run: false };
+        self.write(Box::new(Plan { write, decision: StartDecision::Yours, read }))
     }
 
     /// The answer to [`JobStep::Read`].

@@ -78,7 +78,7 @@ impl JobClient {
                 }
                 self.ask_sidecar(address, wanted, question).await
             }
-            JobBackend::Store(jobs) => match jobs.ask(&self.job, question, None).await {
+            JobBackend::Store(jobs) => match jobs.ask(&self.job, question, None, None).await {
                 Ok(job_answer) => {
                     let is_known = !matches!(job_answer.answer, StartDecision::Unknown(_));
                     reply(question, is_known, AnswerJson::of(&self.job, &job_answer))

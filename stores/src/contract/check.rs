@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use bellwether_core::response_time::response_limit;
 use serde::Serialize;
 use strum::IntoStaticStr;
 use tokio::time::timeout;
@@ -189,14 +190,17 @@ impl Findings {
             *sample = clock::now().boot.since(began);
         }
         samples.sort_unstable();
-        let (median, limit) = (samples[LATENCY_SAMPLES / 2], timings.attempt_timeout());
+        let (median, limit) = (
+            samples[LATENCY_SAMPLES / 2],
+            timings.right().saturating_sub(timings.keepalive_interval()).min(response_limit(timings.attempt_timeout())),
+        );
         let millis = median.as_secs_f64() * 1000.0;
         let found = format!("a request takes {millis:.1}ms, and a renewal may take {}", HumanDuration(limit));
-        // A renewal can need two requests.
-        if median * 2 <= limit {
+        // A renewal can need two requests, and some take longer than the median.
+        if median * 4 <= limit {
             self.pass(Topic::Latency, found);
         } else {
-            let verdict = if median > limit { Verdict::Failed } else { Verdict::Warning };
+            let verdict = if median * 2 > limit { Verdict::Failed } else { Verdict::Warning };
             self.add(verdict, Topic::Latency, format!("{found}; raise --lease-ttl and --attempt-timeout"));
         }
         Some(())

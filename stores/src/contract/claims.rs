@@ -21,7 +21,9 @@ pub trait Claims: Debug + Send + Sync {
         true
     }
 
-    /// Sends one call once, and ends within `timeout`. Up to [`calls_max`](crate::locks::Limits::calls_max) calls about
+    /// Sends one call once, and waits as [`bellwether_core::response_time`] says for the attempt timeout `timeout`.
+    ///
+    /// Up to [`calls_max`](crate::locks::Limits::calls_max) calls about
     /// names and peers run at a time, and a few lists. None of them delays a call about [`Subject::Session`]. Writes of
     /// shards count less: see [`shards_per_write`](crate::locks::Limits::shards_per_write).
     fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>>;

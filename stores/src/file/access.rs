@@ -9,6 +9,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
 
+use bellwether_core::response_time::response_limit;
 use futures_util::future::BoxFuture;
 use tracing::warn;
 
@@ -59,6 +60,8 @@ impl RecordAccess for FileAccess {
         timeout: Duration,
         reports: &'a Reports,
     ) -> BoxFuture<'a, Result<RecordAnswer, RecordError>> {
+        // A second try would wait for the same disk.
+        let timeout = response_limit(timeout);
         let file = Arc::clone(&self.file);
         Box::pin(async move {
             let ended = tokio::time::timeout(timeout, self.threads.run(move || file.carry_out(&call))).await;

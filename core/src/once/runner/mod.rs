@@ -69,6 +69,8 @@ struct Asking {
     unknown_since: Option<Instant>,
     /// The TTL of the last run, if it is not known whether that run is alive.
     watched_ttl: Duration,
+    /// This start has the run, but the reply has left too little time.
+    is_renewing: bool,
 }
 
 /// Why this process asks.
@@ -92,7 +94,7 @@ struct Running {
 
 impl RunnerPhase {
     const fn asking(kind: StartKind) -> Self {
-        Self::Asking(Asking { kind, unknown_since: None, watched_ttl: Duration::ZERO })
+        Self::Asking(Asking { kind, unknown_since: None, watched_ttl: Duration::ZERO, is_renewing: false })
     }
 }
 
@@ -142,7 +144,7 @@ impl Runner {
 
     fn answered_before(&mut self, now: ClockReading, sent: ClockReading, mut asking: Asking, reply: StartReply) {
         let result = match reply {
-            StartReply::Yours(grant) => return self.start(now, sent, asking.kind, grant),
+            StartReply::Yours(grant) => return self.start(now, sent, asking, grant),
             StartReply::NotYours { look_again_in: Some(after) }
                 if asking.kind != StartKind::Resume && !self.is_over(now) =>
             {
@@ -169,13 +171,14 @@ impl Runner {
         self.exit(if asking.kind == StartKind::Resume { OnceResult::CutShort } else { result });
     }
 
-    fn start(&mut self, now: ClockReading, sent: ClockReading, kind: StartKind, grant: RunGrant) {
+    fn start(&mut self, now: ClockReading, sent: ClockReading, asking: Asking, grant: RunGrant) {
         self.ask.slot.get_or_insert(grant.slot);
         self.ask.again = false;
         let until = self.until(sent, grant.slot);
-        if until.passed(now) {
-            // The reply took too long. Another request renews the run.
-            self.phase = RunnerPhase::asking(kind);
+        let is_short = until.remaining(now) < now.boot.since(sent.boot);
+        if until.passed(now) || (is_short && !asking.is_renewing) {
+            // The reply took so long that the command might be stopped at once. Another request renews the run.
+            self.phase = RunnerPhase::Asking(Asking { unknown_since: None, is_renewing: true, ..asking });
             self.request = RequestState::Due(now.boot);
             return;
         }

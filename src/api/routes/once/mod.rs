@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use self::parameters::{read_ask, read_end};
 use crate::api::error::HttpError;
+use crate::api::job_requests::in_time;
 use crate::api::query::{bad_request, truncated};
 use crate::api::refusal::{Refusal, json, whole_seconds};
 use crate::api::sender::Allowed;
@@ -63,7 +64,13 @@ pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
     // A start that comes during a stop begins nothing, so clients that keep asking do not delay the exit.
     let obstacle = shared.obstacle(NotLeading::forbids_jobs);
     let _open = obstacle.is_none().then(|| shared.running_jobs().open_request());
-    let job_answer = shared.jobs.ask(&job, &ask, obstacle.as_deref()).await;
+    let start = shared.job_requests.start(&job, ask.run);
+    let _waiting = obstacle.is_none().then(|| start.clients.join());
+    let calls = {
+        let (jobs, job, ask, start) = (Arc::clone(&shared.jobs), job.clone(), ask.clone(), Arc::clone(&start));
+        async move { jobs.ask(&job, &ask, obstacle.as_deref(), Some(&start.clients)).await }
+    };
+    let job_answer = shared.job_requests.carry_out(Arc::clone(&start), calls).await;
     let job_answer = job_answer.map_err(|error| {
         if error.is_final() { Refusal::new(StatusCode::FORBIDDEN, error.to_string()) } else { not_known(&job, &error) }
     })?;
@@ -87,7 +94,9 @@ pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
 pub(super) async fn end(State(shared): State<Arc<Shared>>, Job(job): Job, uri: Uri) -> Result<Response<Body>, Refusal> {
     let (run, taken_by, ending) = read_end(&uri)?;
     let _open = shared.running_jobs().open_request();
-    let ended = shared.jobs.end(&job, run, taken_by.as_ref(), ending).await.map_err(|fault| not_known(&job, &fault))?;
+    let (jobs, name, start) = (Arc::clone(&shared.jobs), job.clone(), shared.job_requests.start(&job, run));
+    let calls = async move { jobs.end(&name, run, taken_by.as_ref(), ending).await };
+    let ended = shared.job_requests.carry_out(start, calls).await.map_err(|fault| not_known(&job, &fault))?;
     shared.running_jobs().forget(&job, run);
     let Some(record) = ended else {
         let why = "this run does not belong to this sidecar, or its end was already reported";
@@ -99,7 +108,8 @@ pub(super) async fn end(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refusal> {
     let fault = |fault: JobError| Refusal::unavailable(format!("the jobs cannot be read: {fault}"));
-    let jobs = shared.jobs.list().await.map_err(fault)?;
+    let jobs = Arc::clone(&shared.jobs);
+    let jobs = shared.job_requests.carry_out(Arc::default(), async move { jobs.list().await }).await.map_err(fault)?;
     let now = shared.now().wall;
     shared.metrics.update_jobs(&jobs, now);
     let jobs = jobs.iter().map(|(job, record)| RunJson::listed(job, record, now)).collect();
@@ -120,7 +130,8 @@ pub async fn follow_jobs(shared: Arc<Shared>) -> HttpError {
 }
 
 pub(super) async fn forget(State(shared): State<Arc<Shared>>, Job(job): Job) -> Result<Response<Body>, Refusal> {
-    let forgotten = shared.jobs.forget(&job).await.map_err(|fault| not_known(&job, &fault))?;
+    // A removal must not outlive its request: it could hit a run that the operator has not seen.
+    let forgotten = in_time(shared.jobs.forget(&job)).await.map_err(|fault| not_known(&job, &fault))?;
     shared.metrics.forget_job(&job);
     let status = if forgotten { StatusCode::OK } else { StatusCode::NOT_FOUND };
     Ok(json(status, &ForgottenBody { forgotten, job: job.as_str() }))

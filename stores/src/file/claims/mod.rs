@@ -17,6 +17,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use bellwether_core::response_time::response_limit;
 use futures_util::future::BoxFuture;
 
 use self::own_claims::OwnClaims;
@@ -93,6 +94,8 @@ impl ClaimAccess for FileClaims {
                 self.wanted.add(&group.shards());
             }
         }
+        // A second try would wait for the same disk.
+        let timeout = response_limit(timeout);
         let files = Arc::clone(&self.files);
         let folder = &self.files.location.path;
         Box::pin(async move {

@@ -7,6 +7,7 @@ use bellwether_core::ids::Term;
 use bellwether_core::locks::ExpiryOperation::{Move, ReplaceSession};
 use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{Answer, Call, LockEvent, Operation, WatchReport};
+use bellwether_core::response_time::response_limit;
 
 use super::call::{CallStep, Sent, kind_of, unavailable};
 use super::event::Event;
@@ -72,7 +73,11 @@ impl World<'_> {
                 1 => sent.way_back = None,
                 2 => arrival = Some(self.now + short),
                 3 => arrival = Some(self.now + long),
-                4 => sent.way_back = Some(short),
+                // Nothing overtakes this response, so the adapter waits for it.
+                4 => {
+                    (sent.way_back, timeout) =
+                        (Some(response_limit(short)), self.now + response_limit(timeout - self.now))
+                }
                 5 => timeout = self.now + self.latency(),
                 frozen => {
                     self.freeze(at, self.now + long);

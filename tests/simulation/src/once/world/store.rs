@@ -19,13 +19,15 @@ use crate::once::timetable::true_wall;
 
 impl JobWorld {
     pub(super) fn asks(&mut self, run: usize, task: JobTask) {
+        let now = self.reading(self.runs[run].machine);
         let it = &mut self.runs[run];
         it.call += 1;
         it.is_ending = matches!(task, JobTask::End { .. });
-        it.request = Some(JobRequest::new(it.job.clone(), task));
+        let request = it.request.insert(JobRequest::new(it.job.clone(), task));
+        let step = request.first_step(&mut self.processes[it.process].memory, now);
         let call = it.call;
         self.at(self.now + nanos(ANSWER_TIMEOUT), JobWorldEvent::TimesOut { run, call });
-        self.steps(run, JobStep::Read);
+        self.steps(run, step);
     }
 
     /// When a message from or to a machine arrives. `None`: it is lost.
