@@ -48,9 +48,8 @@ impl ResponseTime {
         timings.right().saturating_sub(self.0.saturating_mul(4)).clamp(usual / 2, usual)
     }
 
-    /// Whether a renewal still ends in time after a conflict with each of three standbys.
-    pub(crate) fn allows_several_conflicts(self, timings: &Timings) -> bool {
-        self.0.saturating_mul(10) < timings.right().saturating_sub(timings.keepalive_interval())
+    pub(crate) fn fits(self, round_trips: u32, into: Duration) -> bool {
+        self.0.saturating_mul(round_trips) <= into
     }
 
     /// How long a process that ends tries to release its lock.

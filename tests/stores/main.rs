@@ -7,6 +7,7 @@ mod emptied_holder;
 mod epochs;
 mod force_release;
 mod job_pods;
+mod late_responses;
 mod migration;
 mod model;
 mod old_etcd;

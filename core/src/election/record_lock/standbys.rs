@@ -27,6 +27,11 @@ const FIRST_ENTRY_DELAY_MAX: Duration = Duration::from_millis(100);
 /// The same for a candidate that has a higher priority than the leader or than a listed standby, and for one that is
 /// ready or has a worker while a listed standby is not or has none. Also for one that a leader in a Job's pod waits for.
 const HIGHER_ENTRY_DELAY_MAX: Duration = Duration::from_secs(1);
+/// How many round trips a lease must last for. With one conflict, two renewals take up to five, and a leader that has a
+/// command to stop can use two thirds of its lease.
+const ROUND_TRIPS_FOR_ONE_CONFLICT: u32 = 8;
+/// The same for a conflict with each listed standby, in a renewal that has not begun early.
+const ROUND_TRIPS_FOR_ALL_CONFLICTS: u32 = 24;
 
 impl RecordLock {
     pub(super) fn is_listed(&self) -> bool {
@@ -75,10 +80,15 @@ impl RecordLock {
             .filter(|_| self.is_led() && !self.endangers_renewal() && self.wanted_standbys().is_some())
     }
 
-    /// Each write of a standby can make the leader read and repeat its renewal. If the store is too slow for several such
-    /// conflicts, only one standby writes between two renewals.
+    /// Each write of a standby can make the leader read and repeat its renewal. So with a slow store only one standby
+    /// writes between two renewals, or none. The watch of a Lease saves the leader that read, so there one always may.
     fn endangers_renewal(&self) -> bool {
-        !self.entry.follows_holder() && !self.response_time.allows_several_conflicts(&self.settings.timings)
+        let lease = self.observed.record().and_then(|record| record.spec.duration).unwrap_or(self.lease_ttl());
+        if self.entry.follows_holder() {
+            !self.kind.is_lease() && !self.response_time.fits(ROUND_TRIPS_FOR_ONE_CONFLICT, lease)
+        } else {
+            !self.response_time.fits(ROUND_TRIPS_FOR_ALL_CONFLICTS, lease)
+        }
     }
 
     /// `None` if this candidate has nothing to write.

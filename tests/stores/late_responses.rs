@@ -1,0 +1,142 @@
+//! Every response of the store is late. That costs time, but a leader lasts, a new sidecar leads, and commands run.
+
+use std::process::Command;
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use support::etcd::EtcdOptions;
+use support::process::Process;
+use support::proxy::{Direction, Flow};
+use support::sidecar::{Lock, LockStore};
+use support::{Sidecar, SidecarOptions, Wait};
+
+use crate::status::PROGRAM;
+
+const WAIT: Wait = Wait::SELDOM.every(Duration::from_millis(500));
+
+/// One delay on one store.
+struct Trial<'a> {
+    store: &'a LockStore,
+    delay: Duration,
+    lease_ttl: &'a str,
+    /// How long each command runs.
+    seconds: &'a str,
+}
+
+impl Trial<'_> {
+    /// Returns the cases that have failed. They run at the same time, because they mostly wait.
+    fn failures(&self) -> Result<Vec<String>> {
+        let (mut flags, proxy) = self.store.behind_proxy()?;
+        flags.push(format!("--lease-ttl={}", self.lease_ttl));
+        let flags: Vec<_> = flags.iter().map(String::as_str).collect();
+        let election = |name| format!("{name}-{}", self.delay.as_millis());
+        let options =
+            |name| SidecarOptions { election: election(name), ..SidecarOptions::new(PROGRAM, name, &[]).with(&flags) };
+        let (leader, _) = Sidecar::start_leader(&options("old"))?;
+        proxy.set(Direction::ToClient, Flow::Delay(self.delay));
+        let (api, own) = (format!("--api=http://{}", leader.http()), election("commands"));
+        let alone = [&flags[..], &["--election", &own]].concat();
+        let cases: [(&str, &(dyn Fn() -> Result<()> + Sync)); 6] = [
+            ("leader", &|| lasts(&leader)),
+            ("new sidecar", &|| lasts(&Sidecar::start_leader(&options("new"))?.0)),
+            ("once", &|| self.runs(&["once", "job", "--every=1h", "--take-over"], &alone)),
+            ("once with a sidecar", &|| self.runs(&["once", "job", "--every=1h"], &[&api])),
+            ("lock", &|| self.runs(&["lock", "import", "--wait=20s"], &alone)),
+            ("lock with a sidecar", &|| self.runs(&["lock", "import", "--wait=20s"], &[&api])),
+        ];
+        Ok(thread::scope(|scope| {
+            let mut failures = Vec::new();
+            for (name, case) in cases.map(|(name, case)| (name, scope.spawn(case))) {
+                let result = case.join().expect("no case panics");
+                println!("{:?} {name}: {}", self.delay, if result.is_ok() { "yes" } else { "no" });
+                failures.extend(result.err().map(|error| format!("{:?} {name}: {error:#}", self.delay)));
+            }
+            failures
+        }))
+    }
+
+    fn runs(&self, subcommand: &[&str], flags: &[&str]) -> Result<()> {
+        let mut command = Command::new(PROGRAM);
+        // A skipped job exits with 0.
+        let work = format!("sleep {}; exit 42", self.seconds);
+        command.env_clear().args(subcommand).args(flags).args(["--", "/bin/sh", "-c", &work]);
+        let status = Process::spawn(command)?.wait_exit_within(Duration::from_mins(3))?;
+        ensure!(status.code() == Some(42), "{status}");
+        Ok(())
+    }
+}
+
+/// Four renewals take longer than a lease.
+fn lasts(leader: &Sidecar) -> Result<()> {
+    let renewals = || anyhow::Ok(leader.metric("bellwether_renewal_duration_seconds_count")?.unwrap_or_default());
+    let has_stopped = || leader.log().iter().any(|line| line.contains("jeopardy"));
+    let before = renewals()?;
+    WAIT.until("four renewals", || Ok(has_stopped() || renewals()? >= before + 4.0))?;
+    ensure!(!has_stopped() && leader.leader()?.0 == 200, "{}", leader.log_tail());
+    Ok(())
+}
+
+mod slow {
+    use super::*;
+
+    /// The delay is above the attempt timeout, and the lease leaves room for a busy machine.
+    async fn check(lock: Lock) -> Result<()> {
+        let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+        let trial = Trial { store: &store, delay: Duration::from_millis(3100), lease_ttl: "45s", seconds: "0" };
+        let failures = trial.failures()?;
+        ensure!(failures.is_empty(), "{}", failures.join("\n"));
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn a_slow_etcd_stops_no_work() -> Result<()> {
+        check(Lock::Etcd).await
+    }
+
+    #[tokio::test]
+    async fn a_slow_api_server_stops_no_work() -> Result<()> {
+        check(Lock::Lease).await
+    }
+
+    #[tokio::test]
+    async fn a_slow_postgres_stops_no_work() -> Result<()> {
+        check(Lock::Postgres).await
+    }
+}
+
+/// The table in docs/stores.md, with the default timings.
+mod soak {
+    use super::*;
+
+    async fn check(lock: Lock) -> Result<()> {
+        let store = &LockStore::start(lock, EtcdOptions::fast()).await?;
+        let play =
+            |millis| Trial { store, delay: Duration::from_millis(millis), lease_ttl: "15s", seconds: "20" }.failures();
+        let trials = thread::scope(|scope| {
+            [500, 1000, 2000, 3000]
+                .map(|millis| scope.spawn(move || play(millis)))
+                .map(|it| it.join().expect("no trial panics"))
+        });
+        let mut failures = trials.into_iter().collect::<Result<Vec<_>>>()?.concat();
+        // Two renewals of a session take 12 s then, which is its whole right.
+        failures.retain(|failure| !(lock == Lock::Etcd && failure.starts_with("3s lock")));
+        ensure!(failures.is_empty(), "{}", failures.join("\n"));
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn the_delays_of_etcd() -> Result<()> {
+        check(Lock::Etcd).await
+    }
+
+    #[tokio::test]
+    async fn the_delays_of_an_api_server() -> Result<()> {
+        check(Lock::Lease).await
+    }
+
+    #[tokio::test]
+    async fn the_delays_of_postgres() -> Result<()> {
+        check(Lock::Postgres).await
+    }
+}
