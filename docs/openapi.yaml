@@ -621,7 +621,8 @@ paths:
           in: query
           description: >-
             The identity of the replica that should lead next. The sidecar responds once it knows whether that replica can lead, which
-            takes at most 2 seconds. If that replica does not take over within a second of the release, any other candidate may.
+            takes at most 2 seconds, or 20 if the store is slow.
+            If that replica does not take over within a second of the release, any other candidate may.
           schema:
             type: string
             minLength: 1

@@ -27,8 +27,8 @@ flags! {
         /// (+ --stop-timeout with a command or hook) must not exceed --lease-ttl [default: a third of the lease TTL (at
         /// most 10s with --failover-time), so normally 5s]
         keepalive_interval: Flag<Duration> = Takes::duration(),
-        /// The timeout of one attempt to renew the leader lock [default: a sixth of the lease TTL (at most 3s), so
-        /// normally 2s500ms]
+        /// How long to wait for the store before trying another connection. A late response counts for four times as long
+        /// [default: a sixth of the lease TTL (at most 3s), so normally 2s500ms]
         attempt_timeout: Flag<Duration> = Takes::duration(),
         /// A leader that cannot renew the leader lock stops leading this long before the lock expires, to allow for
         /// clocks that run at different rates. A margin that you set also applies to --failover-time and --session-ttl

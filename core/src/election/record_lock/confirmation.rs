@@ -30,7 +30,9 @@ impl RecordLock {
         }
         let Ok(timings) = self.timings_for(&record) else { return self.give_up(now) };
         self.report_lease_change(write_kind, timings, &record);
-        self.hold.use_timings(timings, self.response_time.renewal_interval(&timings));
+        // More frequent renewals would move `renewTime` into the future.
+        let interval_min = self.kind.timestamp_step().min(timings.keepalive_interval());
+        self.hold.use_timings(timings, self.response_time.renewal_interval(&timings).max(interval_min));
         let sent = if Protection::LatestSend.is_off() { now } else { sent };
         match write_kind {
             WriteKind::Acquire => self.on_acquired(now, sent, &write, &record),

@@ -83,7 +83,10 @@ impl RecordLock {
     /// Each write of a standby can make the leader read and repeat its renewal. So with a slow store only one standby
     /// writes between two renewals, or none. The watch of a Lease saves the leader that read, so there one always may.
     fn endangers_renewal(&self) -> bool {
-        let lease = self.observed.record().and_then(|record| record.spec.duration).unwrap_or(self.lease_ttl());
+        let Some(record) = self.observed.record() else { return false };
+        // After a raise of the lease, the leader keeps to the former one for a while.
+        let own = self.timings_for(record).map_or(self.lease_ttl(), |timings| timings.lease_ttl());
+        let lease = record.spec.duration.map_or(own, |written| written.min(own));
         if self.entry.follows_holder() {
             !self.kind.is_lease() && !self.response_time.fits(ROUND_TRIPS_FOR_ONE_CONFLICT, lease)
         } else {
