@@ -3,25 +3,28 @@
 //! Applications send thousands of requests for an answer that changes every few seconds. Each request decides only
 //! whether this candidate leads, and how long the answer is valid. The rest is written once.
 
-use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{HeaderMap, Response, header};
+use serde::Serialize;
 
 use super::answer::{LeaderBody, ViewSnapshot};
 use super::refusal::{JSON, json_line};
 use super::term_headers::with_term_headers;
 use super::version::AnswerVersion;
 use crate::election::View;
+use crate::locks::Owner;
 use crate::timestamps::millis;
 
 /// The text before the value of `valid_for_ms`, the only value that is different in each answer. No name in the body
 /// can contain this text, because JSON escapes quotes.
 const BEFORE_VALIDITY: &[u8] = b"\"valid_for_ms\":";
-/// The maximum number of digits of a 64-bit number.
-const DIGITS_MAX: usize = 20;
+/// The end of each body. The fields of an owner come before it.
+const END: &[u8] = b"}\n";
+/// Room for the validity, and for the fields of an owner with a UUID. For a longer id the buffer grows.
+const ADDED_BYTES: usize = 96;
 
 /// An answer without its status and its `valid_for_ms`.
 #[derive(Debug)]
@@ -31,7 +34,7 @@ pub(super) struct CachedAnswer {
     /// It includes whether `until` has passed.
     version: AnswerVersion,
     pub(super) headers: HeaderMap,
-    /// The text before and after the value of `valid_for_ms`.
+    /// The text before and after the value of `valid_for_ms`, without the [`END`].
     body: (Box<[u8]>, Box<[u8]>),
 }
 
@@ -41,9 +44,9 @@ impl CachedAnswer {
         Arc::ptr_eq(&self.view, view) && self.version == snapshot.version()
     }
 
-    /// Writes the answer for this view and moment. `is_addressed`: whether the client means this sidecar.
-    pub(super) fn render(view: &Arc<View>, snapshot: &ViewSnapshot<'_>, is_addressed: bool) -> Self {
-        let words = json_line(&LeaderBody::of(snapshot, is_addressed));
+    /// Writes the answer for this view and moment. Unless the client `may_act`, it says that this sidecar does not lead.
+    pub(super) fn render(view: &Arc<View>, snapshot: &ViewSnapshot<'_>, may_act: bool) -> Self {
+        let words = json_line(&LeaderBody::of(snapshot, may_act));
         let name = words.windows(BEFORE_VALIDITY.len()).position(|it| it == BEFORE_VALIDITY);
         let number = name.expect("every body says how long it holds") + BEFORE_VALIDITY.len();
         let digits = words[number..].iter().take_while(|it| it.is_ascii_digit()).count();
@@ -55,17 +58,27 @@ impl CachedAnswer {
             view: Arc::clone(view),
             version: snapshot.version(),
             headers,
-            body: (words[..number].into(), words[number + digits..].into()),
+            body: (words[..number].into(), words[number + digits..words.len() - END.len()].into()),
         }
     }
 
-    /// The body of an answer that is valid for this long.
-    pub(super) fn body(&self, valid_for: Duration) -> Body {
+    /// The body of an answer that is valid for this long. An owner also learns how long it has waited.
+    pub(super) fn body(&self, valid_for: Duration, owner: Option<(&Owner, Duration)>) -> Body {
         let (before, after) = &self.body;
-        let mut body = Vec::with_capacity(before.len() + DIGITS_MAX + after.len());
-        body.extend_from_slice(before);
-        write!(body, "{}", millis(valid_for)).expect("a Vec takes every write");
+        let mut body = Vec::with_capacity(before.len() + after.len() + ADDED_BYTES);
+        append(&mut body, before, millis(valid_for));
         body.extend_from_slice(after);
+        if let Some((owner, waited)) = owner {
+            // A sidecar that ignores the parameter does not repeat it.
+            append(&mut body, b",\"owner\":", owner.as_str());
+            append(&mut body, b",\"waited_ms\":", millis(waited));
+        }
+        body.extend_from_slice(END);
         Body::from(body)
     }
+}
+
+fn append(body: &mut Vec<u8>, text: &[u8], value: impl Serialize) {
+    body.extend_from_slice(text);
+    serde_json::to_writer(body, &value).expect("a Vec takes every write");
 }

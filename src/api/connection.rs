@@ -1,7 +1,7 @@
 //! One connection: its time limits, and its answers until the socket has taken them.
 
 use std::convert::Infallible;
-use std::future::pending;
+use std::future::{Pending, pending};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -258,6 +258,10 @@ pub(super) struct AnswerInProgress {
 }
 
 impl AnswerInProgress {
+    pub(super) fn peer(&self) -> Peer {
+        self.connection.peer
+    }
+
     /// The answer says that this candidate leads `term`. Clients may rely on it until `promised`. It must not be sent
     /// when the candidate no longer leads that term. Call this before the answer is returned.
     pub(super) fn record_leading_answer(&self, promised: Instant, term: Term) {
@@ -270,9 +274,9 @@ impl AnswerInProgress {
 
     /// `detached` takes the connection over as soon as the socket has taken all earlier answers. This never completes:
     /// the caller is dropped with the rest of HTTP, and its guard with it.
-    pub(super) async fn detach(&self, detached: Detached) -> Infallible {
+    pub(super) fn detach(&self, detached: Detached) -> Pending<Infallible> {
         self.connection.progress().detached = Some(detached);
-        pending().await
+        pending()
     }
 
     /// The connection leaves HTTP as soon as the socket has taken this answer, unless the next request comes first.

@@ -39,7 +39,7 @@ pub(super) enum Resumed {
     Take(Box<Response<Body>>),
 }
 
-/// Marks a request that has waited and is read again.
+/// What a request for `/leader` asks. It is kept while the request waits.
 #[derive(Clone, Debug)]
 pub(super) struct ResumedPoll {
     /// Whether the request meant this sidecar.
@@ -70,9 +70,9 @@ pub(super) struct WaitingTake {
 
 impl WaitingPoll {
     /// Prepares the wait of `request`, which is a request for `/leader`.
-    pub(super) fn new(
+    pub(super) fn new<B>(
         shared: &Arc<Shared>,
-        request: &Request<Body>,
+        request: &Request<B>,
         waited: ResumedPoll,
         seen: AnswerVersion,
         max_wait: Duration,

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use axum::body::Body;
 use axum::http::{Request, StatusCode, Uri};
 
-use super::query::{Parameters, bad_request, query_pairs, read_owner};
+use super::listener::Peer;
+use super::query::{Pair, Parameters, bad_request, query_pairs, read_owner};
 use super::refusal::Refusal;
-use super::sender::check_request;
+use super::sender::check_sender;
 use super::shared::Shared;
 use crate::input::HumanDuration;
 use crate::locks::Owner;
@@ -30,13 +30,18 @@ pub(super) struct OwnerRequest {
 
 impl OwnerRequest {
     /// `None` if the request names no owner.
-    pub(super) fn read(shared: &Shared, request: &Request<Body>) -> Result<Option<Self>, Refusal> {
-        if !has_owner(request.uri()) {
+    pub(super) fn read<B>(
+        shared: &Shared,
+        peer: Peer,
+        request: &Request<B>,
+        query: Vec<Pair<'_>>,
+    ) -> Result<Option<Self>, Refusal> {
+        if !query.iter().any(is_owner) {
             return Ok(None);
         }
         // An owner keeps the other ones from working.
-        check_request(shared, request.extensions(), request.uri(), request.headers())?;
-        let owner = read_owner(&Parameters::of(request.uri(), &NAMES, EXAMPLE)?.each_once()?)?;
+        check_sender(peer, request.uri(), request.headers(), shared.info.allow_remote_resign)?;
+        let owner = read_owner(&Parameters::of_pairs(query, &NAMES, EXAMPLE)?.each_once()?)?;
         let validity = shared.info.timings.answer_validity();
         if validity < ANSWER_VALIDITY_MIN {
             let (validity, min) = (HumanDuration(validity), HumanDuration(ANSWER_VALIDITY_MIN));
@@ -52,12 +57,12 @@ impl OwnerRequest {
 
 /// For the routes that would tell all processes of the replica that they lead.
 pub(super) fn refuse_owner(uri: &Uri) -> Result<(), Refusal> {
-    if has_owner(uri) {
+    if query_pairs(uri).any(|pair| is_owner(&pair)) {
         return Err(bad_request("owner: only /leader tells the processes of a replica apart; ask that".into()));
     }
     Ok(())
 }
 
-fn has_owner(uri: &Uri) -> bool {
-    query_pairs(uri).any(|(name, _)| name == "owner")
+fn is_owner((name, _): &Pair<'_>) -> bool {
+    name == "owner"
 }

@@ -1,5 +1,6 @@
 //! The query of requests.
 
+use std::borrow::Cow;
 use std::fmt::Display;
 
 use axum::http::{StatusCode, Uri};
@@ -7,16 +8,22 @@ use axum::http::{StatusCode, Uri};
 use super::refusal::Refusal;
 use crate::locks::Owner;
 
+/// A name and its value.
+pub(super) type Pair<'a> = (Cow<'a, str>, Cow<'a, str>);
+
 /// The parameters of a request, all with known names.
-pub(super) struct Parameters {
-    pairs: Vec<(String, String)>,
+pub(super) struct Parameters<'a> {
+    pairs: Vec<Pair<'a>>,
     example: &'static str,
 }
 
-impl Parameters {
-    pub(super) fn of(uri: &Uri, names: &[&str], example: &'static str) -> Result<Self, Refusal> {
-        let pairs: Vec<_> = query_pairs(uri).collect();
-        if let Some((name, _)) = pairs.iter().find(|(name, _)| !names.contains(&name.as_str())) {
+impl<'a> Parameters<'a> {
+    pub(super) fn of(uri: &'a Uri, names: &[&str], example: &'static str) -> Result<Self, Refusal> {
+        Self::of_pairs(query_pairs(uri).collect(), names, example)
+    }
+
+    pub(super) fn of_pairs(pairs: Vec<Pair<'a>>, names: &[&str], example: &'static str) -> Result<Self, Refusal> {
+        if let Some((name, _)) = pairs.iter().find(|(name, _)| !names.contains(&name.as_ref())) {
             let (name, names) = (truncated(name), names.join(", "));
             return Err(bad_request(format!("{name:?} is not a parameter of this call; the parameters are {names}")));
         }
@@ -53,7 +60,7 @@ impl Parameters {
 }
 
 /// Reads the parameter `owner`, which is required.
-pub(super) fn read_owner(query: &Parameters) -> Result<Owner, Refusal> {
+pub(super) fn read_owner(query: &Parameters<'_>) -> Result<Owner, Refusal> {
     // All bytes that are not UTF-8 arrive as the same character, so two owners could look like one.
     let read = |text: &str| {
         if text.contains(char::REPLACEMENT_CHARACTER) { Err("is not UTF-8; use a UUID") } else { Owner::parse(text) }
@@ -67,8 +74,8 @@ pub(super) fn is_addressed_to(uri: &Uri, identity: &str) -> bool {
 }
 
 /// Every name and value, in order. Every query can be read: bytes that are not UTF-8 are replaced.
-pub(super) fn query_pairs(uri: &Uri) -> impl Iterator<Item = (String, String)> {
-    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).into_owned()
+pub(super) fn query_pairs(uri: &Uri) -> impl Iterator<Item = Pair<'_>> {
+    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
 }
 
 /// A 400 with one sentence.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 
 use super::browser;
 use super::listener::Peer;
@@ -31,23 +31,15 @@ impl FromRequestParts<Arc<Shared>> for Allowed {
     type Rejection = Refusal;
 
     fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> impl Future<Output = Result<Self, Refusal>> {
-        std::future::ready(check_request(shared, &parts.extensions, &parts.uri, &parts.headers).map(|()| Self))
+        let peer = *parts.extensions.get::<Peer>().expect("every connection has one");
+        std::future::ready(
+            check_sender(peer, &parts.uri, &parts.headers, shared.info.allow_remote_resign).map(|()| Self),
+        )
     }
 }
 
-/// [`check_sender`] for the parts of a request.
-pub(super) fn check_request(
-    shared: &Shared,
-    extensions: &Extensions,
-    uri: &Uri,
-    headers: &HeaderMap,
-) -> Result<(), Refusal> {
-    let peer = *extensions.get::<Peer>().expect("every connection has one");
-    check_sender(peer, uri, headers, shared.info.allow_remote_resign)
-}
-
 /// Refuses a client that may not do this. `allow_remote` is `--allow-remote-resign`.
-fn check_sender(peer: Peer, uri: &Uri, headers: &HeaderMap, allow_remote: bool) -> Result<(), Refusal> {
+pub(super) fn check_sender(peer: Peer, uri: &Uri, headers: &HeaderMap, allow_remote: bool) -> Result<(), Refusal> {
     let forbidden = |error: &str| Err(Refusal::new(StatusCode::FORBIDDEN, error));
     if !peer.is_local() && !allow_remote {
         return forbidden(

@@ -1,7 +1,7 @@
 //! The accept loop. It is our own, because a ready-made one does not have our [`Limits`].
 
 use std::convert::Infallible;
-use std::future::{Future, poll_fn};
+use std::future::{Future, Pending, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, HttpBody};
-use axum::http::{HeaderValue, Request, Response, header};
+use axum::http::{HeaderValue, Method, Request, Response, header};
 use axum::response::IntoResponse as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -27,7 +27,7 @@ use super::error::HttpError;
 use super::limits::{Limits, REQUEST_HEAD_BYTES_MAX};
 use super::listener::{Listener, Stream};
 use super::refusal::Refusal;
-use super::routes::leader::{current_answer, plain_poll};
+use super::routes::leader::{self, Polled};
 use super::sender::refuse_other_sites;
 use super::shared::Shared;
 use super::watched::{CountedBody, WatchedStream};
@@ -306,10 +306,17 @@ impl RequestHandler {
         // waits for it.
         let promises = (*makes_promises && !path.waits_for_the_store()).then(|| shared.promises());
         let answer = Arc::new(self.connection.begin(promises));
-        let waited = self.connection.take_resumed();
+        let taken = match self.connection.take_resumed() {
+            Some(Resumed::Take(response)) => Some(response),
+            Some(Resumed::Poll(waited)) => {
+                request.extensions_mut().insert(waited);
+                None
+            }
+            None => None,
+        };
         // Only hyper knows how to end a connection, and where a body ends.
         let (goes_on, is_crowded) = (keeps_alive(&request) && request.body().is_end_stream(), self.is_crowded());
-        let answered = if let Some(Resumed::Take(response)) = waited {
+        let answered = if let Some(response) = taken {
             Answered::Now(*response)
         } else if !request.body().is_end_stream() {
             Answered::Now(Refusal::body_not_wanted())
@@ -317,23 +324,22 @@ impl RequestHandler {
             && let Err(refusal) = refuse_other_sites(request.headers())
         {
             Answered::Now(refusal.into_response())
-        } else if *makes_promises
-            && waited.is_none()
-            && let Some(asked) = plain_poll(&request)
-        {
-            Answered::Now(current_answer(shared, &answer, true, asked))
+        } else if *makes_promises && request.method() == Method::GET && request.uri().path() == "/leader" {
+            match leader::poll(shared, &answer, &request) {
+                Ok(Polled::Now(response)) => Answered::Now(response),
+                Ok(Polled::Waits(detached)) => Answered::AfterWait(detached),
+                Err(refusal) => Answered::Now(refusal.into_response()),
+            }
         } else {
             request.extensions_mut().insert(Arc::clone(&answer));
             request.extensions_mut().insert(self.connection.peer());
-            if let Some(Resumed::Poll(waited)) = waited {
-                request.extensions_mut().insert(waited);
-            }
             Answered::ByRoute(router.clone().call(request))
         };
         let shared = Arc::clone(shared);
         async move {
             let response = match answered {
                 Answered::Now(response) => response,
+                Answered::AfterWait(detached) => match detached.await {},
                 Answered::ByRoute(routed) => routed.await.unwrap_or_else(|never| match never {}),
             };
             // The buffer grows to the size of an answer, and never shrinks.
@@ -346,9 +352,10 @@ impl RequestHandler {
     }
 }
 
-/// How a request is answered: at once, or by its route.
+/// How a request is answered: at once, after a wait outside of HTTP, or by its route.
 enum Answered<Routed> {
     Now(Response<Body>),
+    AfterWait(Pending<Infallible>),
     ByRoute(Routed),
 }
 

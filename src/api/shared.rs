@@ -64,8 +64,8 @@ pub struct Shared {
     changes: watch::Sender<()>,
     /// The slots for event streams and waiting polls.
     pub(super) push_slots: PushSlots,
-    /// The last answer of `/leader`, for reuse.
-    cached_answer: Mutex<Option<Arc<CachedAnswer>>>,
+    /// The last answers of `/leader`, for reuse: to a client that may not act, and to any other.
+    cached_answers: [Mutex<Option<Arc<CachedAnswer>>>; 2],
 }
 
 impl Shared {
@@ -94,7 +94,7 @@ impl Shared {
             nonce: ProcessNonce::random(),
             changes: watch::Sender::new(()),
             push_slots: PushSlots::new(Arc::clone(&metrics)),
-            cached_answer: Mutex::new(None),
+            cached_answers: Default::default(),
             metrics,
             jobs: Arc::new(jobs),
             job_requests: JobRequests::default(),
@@ -181,12 +181,17 @@ impl Shared {
     }
 
     /// The answer of `/leader` for this view at this moment. Reuses the last one if it still holds.
-    pub(super) fn cached_answer(&self, view: &Arc<View>, snapshot: &ViewSnapshot<'_>) -> Arc<CachedAnswer> {
+    pub(super) fn cached_answer(
+        &self,
+        view: &Arc<View>,
+        snapshot: &ViewSnapshot<'_>,
+        may_act: bool,
+    ) -> Arc<CachedAnswer> {
         // The answer is replaced in one step, so it is complete even if the mutex is poisoned.
-        let mut last = self.cached_answer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.cached_answers[usize::from(may_act)].lock().unwrap_or_else(PoisonError::into_inner);
         match &*last {
             Some(cached) if cached.matches(view, snapshot) => Arc::clone(cached),
-            Some(_) | None => Arc::clone(last.insert(Arc::new(CachedAnswer::render(view, snapshot, true)))),
+            Some(_) | None => Arc::clone(last.insert(Arc::new(CachedAnswer::render(view, snapshot, may_act)))),
         }
     }
 

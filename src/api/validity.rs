@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use axum::extract::FromRequestParts;
-use axum::http::Uri;
 use axum::http::request::Parts;
 
-use super::query::{bad_request, query_pairs, truncated};
+use super::query::{Pair, bad_request, query_pairs, truncated};
 use super::refusal::Refusal;
 use crate::input::parse_duration;
 
@@ -19,17 +18,12 @@ impl AskedValidity {
     pub(super) const UNLIMITED: Self = Self(Duration::MAX);
 
     /// If the query has the parameter several times, the shortest counts.
-    pub(super) fn read(uri: &Uri) -> Result<Self, Refusal> {
-        query_pairs(uri).filter(|(name, _)| name == "valid_for").try_fold(Self::UNLIMITED, |shortest, (_, text)| {
-            let asked = parse_duration(&text)
-                .map_err(|fault| bad_request(format!("valid_for: {:?} {fault}", truncated(&text))))?;
+    pub(super) fn read(query: &[Pair<'_>]) -> Result<Self, Refusal> {
+        query.iter().filter(|(name, _)| name == "valid_for").try_fold(Self::UNLIMITED, |shortest, (_, text)| {
+            let asked = parse_duration(text)
+                .map_err(|fault| bad_request(format!("valid_for: {:?} {fault}", truncated(text))))?;
             Ok(Self(shortest.0.min(asked)))
         })
-    }
-
-    /// `Some` if the query is this parameter alone, with a correct value.
-    pub(super) fn of_whole_query(query: &str) -> Option<Self> {
-        parse_duration(query.strip_prefix("valid_for=")?).ok().map(Self)
     }
 }
 
@@ -37,6 +31,6 @@ impl<S: Sync> FromRequestParts<S> for AskedValidity {
     type Rejection = Refusal;
 
     fn from_request_parts(parts: &mut Parts, _state: &S) -> impl Future<Output = Result<Self, Refusal>> {
-        std::future::ready(Self::read(&parts.uri))
+        std::future::ready(Self::read(&query_pairs(&parts.uri).collect::<Vec<_>>()))
     }
 }

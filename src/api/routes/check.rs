@@ -49,7 +49,7 @@ impl CheckQuery {
     fn read(uri: &Uri, identity: &str) -> Result<Self, Refusal> {
         let mut query = Self { is_addressed: true, terms: Vec::new(), epochs: Vec::new() };
         for (name, value) in query_pairs(uri) {
-            match name.as_str() {
+            match name.as_ref() {
                 "identity" => query.is_addressed &= value == identity,
                 "term" => query.terms.push(number(&name, &value)?),
                 "epoch" => query.epochs.push(number(&name, &value)?),

@@ -1,18 +1,20 @@
 //! `/leader`: answers at once, or waits until the answer changes.
 
+use std::convert::Infallible;
+use std::future::Pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
+use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 
-use crate::api::cached_answer::CachedAnswer;
+use super::owners::grant;
 use crate::api::connection::{AnswerExtension, AnswerInProgress, record_promise};
 use crate::api::detached::{Detached, ResumedPoll, WaitingPoll};
 use crate::api::owner_request::OwnerRequest;
-use crate::api::query::{bad_request, query_pairs, truncated};
+use crate::api::query::{Pair, bad_request, query_pairs, truncated};
 use crate::api::refusal::Refusal;
 use crate::api::sender::refuse_other_sites;
 use crate::api::shared::Shared;
@@ -37,80 +39,81 @@ struct LeaderQuery {
     seen: Option<String>,
 }
 
+/// The response to a poll, unless the poll waits outside of HTTP.
+pub(in crate::api) enum Polled {
+    Now(Response<Body>),
+    Waits(Pending<Infallible>),
+}
+
+/// Only `HEAD` comes this way. For `GET` the server calls [`poll`] itself, because the router costs as much as the answer.
 pub(super) async fn leader(
     State(shared): State<Arc<Shared>>,
     Extension(answer): AnswerExtension,
-    asked: AskedValidity,
     request: Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
-    let answer_to = |poll: &ResumedPoll| match &poll.of_owner {
-        Some(of_owner) => of_owner.answer(&shared, &answer, poll.is_addressed, poll.asked),
-        None => current_answer(&shared, &answer, poll.is_addressed, poll.asked),
-    };
-    if let Some(waited) = request.extensions().get::<ResumedPoll>() {
-        return Ok(answer_to(waited));
+    let polled = poll(&shared, &answer, &request)?;
+    match polled {
+        Polled::Now(response) => Ok(response),
+        Polled::Waits(detached) => match detached.await {},
     }
-    let query = LeaderQuery::read(request.uri(), shared.info.identity.as_str())?;
-    let poll =
-        ResumedPoll { is_addressed: query.is_addressed, asked, of_owner: OwnerRequest::read(&shared, &request)? };
+}
+
+pub(in crate::api) fn poll<B>(
+    shared: &Arc<Shared>,
+    answer: &AnswerInProgress,
+    request: &Request<B>,
+) -> Result<Polled, Refusal> {
+    if let Some(waited) = request.extensions().get::<ResumedPoll>() {
+        return Ok(Polled::Now(current_answer(shared, answer, waited)));
+    }
+    let pairs: Vec<_> = query_pairs(request.uri()).collect();
+    let (asked, query) = (AskedValidity::read(&pairs)?, LeaderQuery::read(&pairs, shared.info.identity.as_str())?);
+    let of_owner = OwnerRequest::read(shared, answer.peer(), request, pairs)?;
+    let poll = ResumedPoll { is_addressed: query.is_addressed, asked, of_owner };
     let owner = poll.of_owner.as_ref().map(|request| &request.owner);
     // A client that has not seen the current version gets it at once.
     let waits_with = query.seen.filter(|_| !query.wait.is_zero());
     let seen = waits_with.and_then(|seen| Some(shared.version_for(owner).0).filter(|present| present.matches(&seen)));
     let Some(seen) = seen else {
-        return Ok(answer_to(&poll));
+        return Ok(Polled::Now(current_answer(shared, answer, &poll)));
     };
     refuse_other_sites(request.headers())?;
     let Some(slot) = shared.push_slots.take(PushKind::Polls) else {
         // The current answer, at once: a refusal would tell a leader that it does not lead.
-        let mut response = answer_to(&poll);
+        let mut response = current_answer(shared, answer, &poll);
         response.headers_mut().insert(header::RETRY_AFTER, RETRY_AFTER);
-        return Ok(response);
+        return Ok(Polled::Now(response));
     };
-    let wait = WaitingPoll::new(&shared, &request, poll, seen, query.wait);
-    match answer.detach(Detached::WaitingPoll(wait, slot)).await {}
+    let wait = WaitingPoll::new(shared, request, poll, seen, query.wait);
+    Ok(Polled::Waits(answer.detach(Detached::WaitingPoll(wait, slot))))
 }
 
-/// `Some` if a request is `GET /leader` with no parameter but `valid_for`, as applications send it all the time. It is
-/// answered without the router, which would cost as much as the answer.
-pub(in crate::api) fn plain_poll<B>(request: &Request<B>) -> Option<AskedValidity> {
-    let uri = request.uri();
-    if request.method() != Method::GET || uri.path() != "/leader" {
-        return None;
-    }
-    uri.query().map_or(Some(AskedValidity::UNLIMITED), AskedValidity::of_whole_query)
-}
-
-/// The current answer.
-pub(in crate::api) fn current_answer(
-    shared: &Shared,
-    answer: &AnswerInProgress,
-    is_addressed: bool,
-    asked: AskedValidity,
-) -> Response<Body> {
+fn current_answer(shared: &Shared, answer: &AnswerInProgress, poll: &ResumedPoll) -> Response<Body> {
     let view = shared.view();
-    let snapshot = shared.snapshot(&view).limited_to(asked);
-    let leading = snapshot.leading().filter(|_| is_addressed);
-    record_promise(answer, leading);
-    let cached = if is_addressed {
-        shared.cached_answer(&view, &snapshot)
+    let mut snapshot = shared.snapshot(&view).limited_to(poll.asked);
+    let (now, mut leading) = (snapshot.boot(), snapshot.leading().filter(|_| poll.is_addressed));
+    if let Some(OwnerRequest { owner, .. }) = &poll.of_owner {
+        leading = leading.filter(|leading| grant(shared, answer, owner, now, *leading));
+        snapshot = snapshot.for_owner(shared.promises().refuses(owner, now).is_some());
     } else {
-        Arc::new(CachedAnswer::render(&view, &snapshot, is_addressed))
-    };
-    let mut response = Response::new(cached.body(leading.map_or(Duration::ZERO, |leading| leading.valid_for)));
+        record_promise(answer, leading);
+    }
+    let cached = shared.cached_answer(&view, &snapshot, leading.is_some());
+    let owner = poll.of_owner.as_ref().map(|request| (&request.owner, now.since(request.arrived)));
+    let mut response = Response::new(cached.body(leading.map_or(Duration::ZERO, |leading| leading.valid_for), owner));
     *response.status_mut() = if leading.is_some() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     response.headers_mut().clone_from(&cached.headers);
     response
 }
 
 impl LeaderQuery {
-    fn read(uri: &Uri, identity: &str) -> Result<Self, Refusal> {
+    fn read(pairs: &[Pair<'_>], identity: &str) -> Result<Self, Refusal> {
         let mut query = Self { is_addressed: true, wait: Duration::ZERO, seen: None };
-        for (name, value) in query_pairs(uri) {
-            match name.as_str() {
+        for (name, value) in pairs {
+            match name.as_ref() {
                 "identity" => query.is_addressed &= value == identity,
-                "wait" => query.wait = read_wait(&value)?,
-                "seen" => query.seen = Some(value),
+                "wait" => query.wait = read_wait(value)?,
+                "seen" => query.seen = Some(value.to_string()),
                 _other => {}
             }
         }

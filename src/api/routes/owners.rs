@@ -2,64 +2,30 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Response, StatusCode, Uri, header};
-use serde::Serialize;
+use axum::http::{StatusCode, Uri};
 
-use crate::api::answer::LeaderBody;
+use crate::api::answer::Leading;
 use crate::api::connection::AnswerInProgress;
-use crate::api::owner_request::OwnerRequest;
 use crate::api::query::{Parameters, read_owner};
-use crate::api::refusal::{Refusal, json};
+use crate::api::refusal::Refusal;
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
-use crate::api::term_headers::with_term_headers;
-use crate::api::validity::AskedValidity;
-use crate::timestamps::millis;
+use crate::locks::Owner;
+use crate::time::Instant;
 use crate::workers::{WorkerLoss, Workers};
 
-#[derive(Serialize)]
-struct OwnerBody<'a> {
-    #[serde(flatten)]
-    leader: LeaderBody<'a>,
-    /// A sidecar that ignores the parameter does not repeat it.
-    owner: &'a str,
-    waited_ms: u64,
-}
-
-impl OwnerRequest {
-    /// The current answer.
-    pub(super) fn answer(
-        &self,
-        shared: &Shared,
-        answer: &AnswerInProgress,
-        is_addressed: bool,
-        asked: AskedValidity,
-    ) -> Response<Body> {
-        let view = shared.view();
-        let snapshot = shared.snapshot(&view).limited_to(asked);
-        let now = snapshot.boot();
-        let leading = snapshot.leading().filter(|_| is_addressed);
-        let granted = leading.filter(|leading| shared.promises().promise_to(&self.owner, now, leading.promised));
-        if let Some(leading) = granted {
-            // The promise is recorded for the owner alone, because it can end early.
-            answer.record_leading_answer(now, leading.term);
-            if leading.promised > now {
-                shared.workers().update(|workers, now| workers.on_answer(&self.owner, now, leading.promised));
-            }
-        }
-        let snapshot = snapshot.for_owner(shared.promises().refuses(&self.owner, now).is_some());
-        let body = OwnerBody {
-            leader: LeaderBody::of(&snapshot, granted.is_some()),
-            owner: self.owner.as_str(),
-            waited_ms: millis(now.since(self.arrived)),
-        };
-        let status = if granted.is_some() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-        let mut response = with_term_headers(json(status, &body), &snapshot);
-        response.headers_mut().insert(header::ETAG, snapshot.version().entity_tag());
-        response
+/// Records the promise of an answer to this owner, unless another one acts. Returns whether the owner may act.
+pub(super) fn grant(shared: &Shared, answer: &AnswerInProgress, owner: &Owner, now: Instant, leading: Leading) -> bool {
+    if !shared.promises().promise_to(owner, now, leading.promised) {
+        return false;
     }
+    // The promise is recorded for the owner alone, because it can end early.
+    answer.record_leading_answer(now, leading.term);
+    if leading.promised > now {
+        shared.workers().update(|workers, now| workers.on_answer(owner, now, leading.promised));
+    }
+    true
 }
 
 /// `DELETE /leader`

@@ -126,7 +126,7 @@ fn parameters(uri: &Uri) -> Result<Parameters, Refusal> {
     let mut parameters = Parameters { cooldown: COOLDOWN_DEFAULT, to: None };
     for (name, value) in query_pairs(uri) {
         let bad = |why: String| bad_request(format!("{name}: {:?} {why}", truncated(&value)));
-        match name.as_str() {
+        match name.as_ref() {
             "cooldown" => {
                 parameters.cooldown = parse_cooldown(&value)
                     .map_err(|fault| bad(format!("{fault}; the default is {}", HumanDuration(COOLDOWN_DEFAULT))))?;

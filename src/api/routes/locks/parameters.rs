@@ -45,7 +45,7 @@ pub(super) fn read_request(uri: &Uri) -> Result<(Owner, RequestKind, Option<Proc
     Ok((owner, kind, read_process(&query)?))
 }
 
-fn read_process(query: &Parameters) -> Result<Option<Process>, Refusal> {
+fn read_process(query: &Parameters<'_>) -> Result<Option<Process>, Refusal> {
     // An operator gives this number to `kill`, for which 0 and the negative ones mean many processes.
     let pid = query.read("pid", |text| {
         let pid = text.parse::<i32>().ok().filter(|pid| *pid > 0);

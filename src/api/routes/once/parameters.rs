@@ -67,7 +67,7 @@ pub(super) fn read_ask(uri: &Uri, now: WallTime) -> Result<StartRequest, Refusal
 }
 
 /// Reads the parameters that say which scheduled time the start is for.
-fn read_times(query: &Parameters, run: RunId, now: WallTime) -> Result<StartRequest, Refusal> {
+fn read_times(query: &Parameters<'_>, run: RunId, now: WallTime) -> Result<StartRequest, Refusal> {
     let every = query.read("every", |text| JobInterval::new(parse_duration(text)?).map_err(Cow::Borrowed))?;
     let slot = query.read("slot", read_time)?;
     let neighbours = match (query.read("previous_slot", read_time)?, slot, query.read("next_slot", read_time)?) {
@@ -100,7 +100,7 @@ fn read_times(query: &Parameters, run: RunId, now: WallTime) -> Result<StartRequ
     }
 }
 
-fn read_taken_by(query: &Parameters) -> Result<Option<Identity>, Refusal> {
+fn read_taken_by(query: &Parameters<'_>) -> Result<Option<Identity>, Refusal> {
     query.read("by", |text| read_name(text).map(Identity::new))
 }
 
