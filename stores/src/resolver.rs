@@ -291,3 +291,58 @@ impl AsyncWrite for Stream {
         Pin::new(&mut self.tcp).poll_shutdown(context)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    fn loopback(last: u8) -> SocketAddr {
+        ([127, 0, 0, last], 0).into()
+    }
+
+    /// A name with an old answer. All callers join its look-up number 2, which only the test ends.
+    fn slow_name(host: &str, addresses: Vec<SocketAddr>) -> watch::Sender<Name> {
+        let (name, join_until) = (name_of(host), Some(Instant::from_nanos(u64::MAX)));
+        name.send_replace(Name { addresses, answered: 1, newest: 2, join_until, running: 1, ..Name::default() });
+        name
+    }
+
+    #[tokio::test]
+    async fn only_an_answer_that_omits_an_old_address_closes_its_connection() {
+        let listener = TcpListener::bind(loopback(1)).await.unwrap();
+        for (result, stays) in [
+            (Ok(vec![loopback(2), loopback(1)]), true),
+            (Err(io::Error::other("Temporary failure in name resolution")), true),
+            (Ok(vec![loopback(2)]), false),
+            // The C library knows without a name server that this name has no address.
+            (("a..b", 0).to_socket_addrs().map(Iterator::collect), false),
+        ] {
+            let name = slow_name("moves.test", vec![loopback(1)]);
+            let mut stream = connect("moves.test", listener.local_addr().unwrap().port(), None).await.unwrap();
+            name.send_modify(|name| name.finish(2, result));
+            assert_eq!(stream.write_u8(0).await.is_ok(), stays, "{name:?}");
+            assert_eq!(stream.read_u8().now_or_never().is_none(), stays, "{name:?}");
+        }
+    }
+
+    #[test]
+    fn a_hanging_look_up_neither_blocks_nor_undoes_a_newer_one() {
+        let (mut name, start) = (Name::default(), Instant::from_nanos(0));
+        assert_eq!([start, start, start.after(LOOK_UP_INTERVAL)].map(|now| name.begin(now)), [Some(1), None, Some(2)]);
+        name.finish(2, Ok(vec![loopback(2)]));
+        name.finish(1, Ok(vec![loopback(1)]));
+        assert_eq!(name.addresses, [loopback(2)]);
+    }
+
+    #[tokio::test]
+    async fn a_silent_address_does_not_hold_up_the_next() {
+        slow_name("silent.test", vec![loopback(1), loopback(2)]);
+        let attempt = |Address { socket, .. }| async move {
+            if socket == loopback(1) { pending().await } else { Ok::<_, ()>(socket) }
+        };
+        assert_eq!(first_success(resolve("silent.test", 0).await.unwrap(), attempt).await, Ok(loopback(2)));
+    }
+}

@@ -10,6 +10,7 @@ mod job_pods;
 mod late_responses;
 mod migration;
 mod model;
+mod name_servers;
 mod old_etcd;
 mod records;
 mod set_up;
