@@ -7,6 +7,7 @@
 //! it still runs then, it gives way to all others.
 
 use std::pin::pin;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
@@ -27,6 +28,8 @@ use crate::time::WallTime;
 
 /// How long a sidecar waits for the API server before it joins without the check. `--app-health pod` waits as long.
 const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same once the API server has responded. A slow one needs this time for the other requests of the check.
+const SLOW_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time between two looks while this candidate waits. After the last old pod, no pod leads for up to this long.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// A pod counts for this long after the deadline of its deletion. The deadline is rounded down to a second, and its
@@ -44,14 +47,14 @@ pub(super) async fn run(
     mut other_leaders: mpsc::Receiver<()>,
 ) {
     let mut checker = LockChecker::new(pods, reports);
-    let mut first_answer_due = pin!(sleep(FIRST_ANSWER_TIMEOUT));
+    let mut first_answer_due = pin!(wait_ends(Arc::clone(&checker.uid)));
     let mut own_deadline = pin!(deadline_passes(labelled));
     loop {
         let outcome = if checker.result == LockCheck::Pending {
             tokio::select! {
                 outcome = checker.round() => outcome,
-                () = &mut first_answer_due => {
-                    checker.join_unchecked().await;
+                waited = &mut first_answer_due => {
+                    checker.join_unchecked(waited).await;
                     continue;
                 }
             }
@@ -65,6 +68,17 @@ pub(super) async fn run(
             told = other_leaders.recv() => if told.is_none() { return },
         }
     }
+}
+
+/// Completes when the sidecar must join without the check, and returns how long it has waited.
+async fn wait_ends(own_uid: Arc<OnceLock<String>>) -> Duration {
+    let slow_check_due = sleep(SLOW_CHECK_TIMEOUT);
+    sleep(FIRST_ANSWER_TIMEOUT).await;
+    if own_uid.get().is_none() {
+        return FIRST_ANSWER_TIMEOUT;
+    }
+    slow_check_due.await;
+    SLOW_CHECK_TIMEOUT
 }
 
 /// Completes when the deadline of this pod's deletion has passed.
@@ -89,7 +103,7 @@ struct LockChecker {
     /// What the candidate was told last.
     result: LockCheck,
     /// Identifies the first pod that was read. A later pod of the same name belongs to another process.
-    uid: Option<String>,
+    uid: Arc<OnceLock<String>>,
     /// The pod shows its lock, or must not show it.
     is_labelled: bool,
     /// The deadline of the pod's deletion has passed.
@@ -106,18 +120,18 @@ impl LockChecker {
             reports,
             refused_pauses: Backoff::new(LOOK_INTERVAL, REFUSED_PAUSE_MAX),
             result: LockCheck::Pending,
-            uid: None,
+            uid: Arc::default(),
             is_labelled: false,
             is_overdue: false,
             highest_term: None,
         }
     }
 
-    async fn join_unchecked(&mut self) {
+    async fn join_unchecked(&mut self, waited: Duration) {
         warn!(
             "the API server has not listed the pods for {} s; this sidecar joins the election, and looks for pods with \
              another lock later",
-            FIRST_ANSWER_TIMEOUT.as_secs()
+            waited.as_secs()
         );
         self.report(LockCheck::Passed).await;
     }
@@ -158,7 +172,7 @@ impl LockChecker {
     async fn label_own_pod(&mut self) -> Result<Option<PodMetadata>, ApiFault> {
         let mut own = self.pods.own_for_lock_check().await?;
         for _ in 0..TRIES_MAX {
-            let is_replaced = *self.uid.get_or_insert_with(|| own.uid.clone()) != own.uid;
+            let is_replaced = *self.uid.get_or_init(|| own.uid.clone()) != own.uid;
             let patched = match own.plan_for_lock(self.pods.labels()) {
                 LabelPlan::Foreign(_) => {
                     self.is_labelled = true;
