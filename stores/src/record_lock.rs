@@ -9,11 +9,13 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
-use crate::election::{Effect, Event, RecordAnswer, RecordCall, RecordEffect, RecordError, RecordEvent, RecordRequest};
-use crate::ids::{Revision, WatchId};
+use crate::election::{
+    Effect, Event, RecordAnswer, RecordCall, RecordEffect, RecordError, RecordEvent, RecordRequest, SharedRecord,
+};
+use crate::ids::{OpId, Revision, WatchId};
 
 /// How many reports wait for the driver. The core awaits at most two requests and one watch, and each request sends at
-/// most two reports.
+/// most two reports at a time.
 const REPORTS_MAX: usize = 16;
 
 /// One process's access to the record.
@@ -42,7 +44,11 @@ pub(crate) trait RecordAccess: Send + Sync + 'static {
 
 /// The way from the tasks to the driver.
 #[derive(Clone, Debug)]
-pub(crate) struct Reports(mpsc::Sender<LockReport>);
+pub(crate) struct Reports {
+    sender: mpsc::Sender<LockReport>,
+    /// The request that this task carries out.
+    request: Option<OpId>,
+}
 
 impl Reports {
     /// Passes an event to the core.
@@ -50,9 +56,14 @@ impl Reports {
         self.send(LockReport::Event(Event::Record(event))).await;
     }
 
+    /// Shows the record to the core before this task's read has ended.
+    pub(crate) async fn tell_fetched(&self, record: SharedRecord) {
+        self.tell(RecordEvent::Fetched { id: self.request.expect("only a read fetches the record"), record }).await;
+    }
+
     /// Once the driver has ended, nobody needs the report.
     pub(crate) async fn send(&self, report: LockReport) {
-        self.0.send(report).await.ok();
+        self.sender.send(report).await.ok();
     }
 }
 
@@ -71,13 +82,13 @@ impl RecordLockAdapter {
             access: Arc::new(access),
             tasks: JoinSet::new(),
             watch: None,
-            reports: Reports(reports),
+            reports: Reports { sender: reports, request: None },
             inbox,
         })
     }
 
     fn request(&mut self, RecordRequest { id, timeout, call }: RecordRequest) {
-        let (access, reports) = (Arc::clone(&self.access), self.reports.clone());
+        let (access, reports) = (Arc::clone(&self.access), Reports { request: Some(id), ..self.reports.clone() });
         self.tasks.spawn(async move {
             let result = access.call(call, timeout, &reports).await;
             reports.tell(RecordEvent::Answered { id, result }).await;

@@ -9,5 +9,6 @@ mod kubeconfig;
 mod refusals;
 
 mod slow {
+    mod delays;
     mod faults;
 }

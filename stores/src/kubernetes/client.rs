@@ -21,7 +21,7 @@ use tower::{BoxError, ServiceBuilder, service_fn};
 use super::kubeconfig::KubeconfigFile;
 use super::server_clock::ServerClock;
 use super::token::Token;
-use super::transport::{AttemptTimeout, Pool, Transport};
+use super::transport::{AttemptTimeout, Pool, Probes, Transport};
 use super::{connector, plugin};
 use crate::files::FileFault;
 
@@ -58,7 +58,7 @@ pub enum OwnObject {
 }
 
 impl OwnObject {
-    fn url(&self, config: &Config) -> Uri {
+    fn probes(&self, config: &Config) -> Probes {
         let (group, namespace, kind, name) = match self {
             Self::Lease { namespace, name } => ("apis/coordination.k8s.io", namespace, "leases", name),
             Self::Pod { namespace, name } => {
@@ -66,9 +66,13 @@ impl OwnObject {
             }
         };
         let server = config.cluster_url.to_string();
-        let url = format!("{}/{group}/v1/namespaces/{namespace}/{kind}/{name}", server.trim_end_matches('/'));
+        let all = format!("{}/{group}/v1/namespaces/{namespace}/{kind}", server.trim_end_matches('/'));
         // A namespace that fits into no URL fails the first request, which reports it.
-        url.parse().unwrap_or_else(|_why| config.cluster_url.clone())
+        let parse = |url: String| url.parse().unwrap_or_else(|_why| config.cluster_url.clone());
+        Probes {
+            get: parse(format!("{all}/{name}")),
+            list: parse(format!("{all}?fieldSelector=metadata.name%3D{name}")),
+        }
     }
 }
 
@@ -125,7 +129,7 @@ fn make_transport(config: &Config, own: &OwnObject, attempt_timeout: &AttemptTim
         let client = legacy::Client::builder(TokioExecutor::new()).build(connector.clone());
         Arc::new(move |request| client.request(request))
     };
-    Ok(Transport::new(new_pool, own.url(config), attempt_timeout.clone()))
+    Ok(Transport::new(new_pool, own.probes(config), attempt_timeout.clone()))
 }
 
 /// Unlike the library's own client, this one never repeats a request: the callers do, because they know what is still

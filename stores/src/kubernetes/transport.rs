@@ -54,10 +54,16 @@ impl AttemptTimeout {
 #[error("{0}")]
 pub(super) struct GivenUp(NoResponse);
 
+/// What second tries read.
+pub(super) struct Probes {
+    pub(super) get: Uri,
+    /// For a list, because a GET would overtake each list that waits for a lagging watch cache.
+    pub(super) list: Uri,
+}
+
 pub(super) struct Transport {
     new_pool: Box<dyn Fn() -> Pool + Send + Sync>,
-    /// What a second try reads.
-    probe: Uri,
+    probes: Probes,
     attempt_timeout: AttemptTimeout,
     gets: Patience,
     /// Only lists wait for the watch cache, and only writes wait for webhooks.
@@ -72,10 +78,10 @@ struct State {
     responses: u64,
     /// A second try has failed since the last response.
     is_unreachable: bool,
-    /// At most two begin in each attempt timeout, and each lasts for at most eight.
+    /// At most four begin in each attempt timeout, and each lasts for at most eight.
     second_tries: JoinSet<()>,
-    /// When the newest of them began, and whether it has had a response, once it has ended.
-    newest: Option<(Instant, watch::Sender<Option<bool>>)>,
+    /// The newest with each of the two probes: when it began and, once it has ended, whether it has had a response.
+    newest: [Option<(Instant, watch::Sender<Option<bool>>)>; 2],
 }
 
 impl State {
@@ -88,14 +94,19 @@ impl State {
 impl Transport {
     pub(super) fn new(
         new_pool: impl Fn() -> Pool + Send + Sync + 'static,
-        probe: Uri,
+        probes: Probes,
         attempt_timeout: AttemptTimeout,
     ) -> Arc<Self> {
-        let state =
-            State { pool: new_pool(), responses: 0, is_unreachable: false, second_tries: JoinSet::new(), newest: None };
+        let state = State {
+            pool: new_pool(),
+            responses: 0,
+            is_unreachable: false,
+            second_tries: JoinSet::new(),
+            newest: [None, None],
+        };
         let (gets, lists, writes) = Default::default();
         let (new_pool, state) = (Box::new(new_pool), Mutex::new(state));
-        Arc::new(Self { new_pool, probe, attempt_timeout, gets, lists, writes, state })
+        Arc::new(Self { new_pool, probes, attempt_timeout, gets, lists, writes, state })
     }
 
     /// Whether new connections fail too.
@@ -104,12 +115,14 @@ impl Transport {
     }
 
     pub(super) async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<Incoming>, BoxError> {
-        let has_selector = request.uri().query().is_some_and(|query| query.contains("Selector="));
-        let of_reads = if has_selector { &self.lists } else { &self.gets };
+        // A list that names a version takes what the cache has.
+        let is_list =
+            request.uri().query().is_some_and(|it| it.contains("Selector=") && !it.contains("resourceVersion="));
+        let of_reads = if is_list { &self.lists } else { &self.gets };
         let patience = if request.method() == Method::GET { of_reads } else { &self.writes };
         let (headers, pool) = (request.headers().clone(), Arc::clone(&self.state().pool));
         let response = patience.wait(self.attempt_timeout.get(), pool(request), || {
-            let mut result = self.begin_second_try(&headers);
+            let mut result = self.begin_second_try(&headers, is_list);
             async move { result.wait_for(Option::is_some).await.is_ok_and(|result| *result == Some(true)) }
         });
         let response = response.await.map_err(GivenUp)??;
@@ -118,9 +131,9 @@ impl Transport {
     }
 
     /// Joins a second try that has just begun, if there is one. `headers` has the credentials.
-    fn begin_second_try(self: &Arc<Self>, headers: &HeaderMap) -> watch::Receiver<Option<bool>> {
+    fn begin_second_try(self: &Arc<Self>, headers: &HeaderMap, is_list: bool) -> watch::Receiver<Option<bool>> {
         let (mut state, now, attempt_timeout) = (self.state(), clock::now().boot, self.attempt_timeout.get());
-        if let Some((began, result)) = &state.newest
+        if let Some((began, result)) = &state.newest[usize::from(is_list)]
             && now.since(*began) < attempt_timeout / 2
             && result.borrow().is_none()
         {
@@ -130,11 +143,12 @@ impl Transport {
             ended.expect("a second try neither panics nor is aborted");
         }
         let mut request = Request::new(Body::empty());
-        (*request.uri_mut(), *request.headers_mut()) = (self.probe.clone(), headers.clone());
+        let probe = if is_list { &self.probes.list } else { &self.probes.get };
+        (*request.uri_mut(), *request.headers_mut()) = (probe.clone(), headers.clone());
         request.headers_mut().remove(ACCEPT);
         request.headers_mut().remove(CONTENT_TYPE);
         let (result, receiver) = watch::channel(None);
-        state.newest = Some((now, result.clone()));
+        state.newest[usize::from(is_list)] = Some((now, result.clone()));
         let (transport, responses_before) = (Arc::downgrade(self), state.responses);
         let second_try = SecondTry { transport, pool: (self.new_pool)(), responses_before, result };
         state.second_tries.spawn(second_try.run(request, response_limit(attempt_timeout).saturating_mul(2)));

@@ -1,16 +1,20 @@
 //! The Lease object that is the lock: the calls and the watch that the core requests.
 
+use std::future::pending;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bellwether_core::response_time::ResponseTime;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use kube::ResourceExt;
-use kube::api::{DynamicObject, WatchParams};
+use kube::api::{DynamicObject, ObjectList, WatchParams};
+use tokio::time::sleep;
 
 use super::api::{Change, Leases};
 use super::error::{LeaseError, LeaseUser};
 use super::{LeaseConfig, OPERATION, object};
+use crate::clock;
 use crate::contract::LockReport;
 use crate::election::{RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, SharedRecord};
 use crate::ids::{Revision, Server, WatchId};
@@ -23,11 +27,17 @@ pub(super) struct ElectionLease {
     /// The object as the API server last sent it. A write replaces the whole object, and must keep the fields that this
     /// program does not know.
     last: Mutex<Option<DynamicObject>>,
+    /// How long the last read took to show the object. An API server that is slow for all requests gets no extra GETs.
+    read_time: Mutex<ResponseTime>,
 }
 
 /// The field manager of a standby's writes. The API server keeps one time for each manager, and the holder's must remain
 /// the time of its last renewal.
 const STANDBY_MANAGER: &str = "bellwether-standby";
+/// How long a LIST waits alone. A healthy watch cache catches up within 100 ms.
+const FETCH_DELAY: Duration = Duration::from_millis(250);
+/// The pause between two GETs beside one LIST, as between the reads of a standby without a watch.
+const FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
 impl RecordAccess for ElectionLease {
     fn call<'a>(
@@ -37,7 +47,7 @@ impl RecordAccess for ElectionLease {
         reports: &'a Reports,
     ) -> BoxFuture<'a, Result<RecordAnswer, RecordError>> {
         Box::pin(async move {
-            let Some(result) = self.leases.call(attempt_timeout, self.send(call)).await.transpose() else {
+            let Some(result) = self.leases.call(attempt_timeout, self.send(call, reports)).await.transpose() else {
                 return Err(RecordError::new(RecordErrorKind::Conflict, "the object has changed since it was read"));
             };
             report(OPERATION, reports, result).await
@@ -59,13 +69,13 @@ impl RecordAccess for ElectionLease {
 impl ElectionLease {
     /// Connects to nothing before the first request.
     pub(super) fn new(config: &LeaseConfig) -> Self {
-        Self { leases: Leases::new(config, LeaseUser::Election), last: Mutex::new(None) }
+        Self { leases: Leases::new(config, LeaseUser::Election), last: Mutex::new(None), read_time: Mutex::default() }
     }
 
     /// `None`: the condition of a write did not hold.
-    async fn send(&self, call: RecordCall) -> Result<Option<RecordAnswer>, LeaseError> {
+    async fn send(&self, call: RecordCall, reports: &Reports) -> Result<Option<RecordAnswer>, LeaseError> {
         let written = match call {
-            RecordCall::Read => return self.read().await.map(Some),
+            RecordCall::Read => return self.read(reports).await.map(Some),
             RecordCall::Create(_) => self.leases.create(&object::blank(&self.leases.config.name)).await?,
             RecordCall::Write(write) => {
                 let last = self.last().clone();
@@ -78,14 +88,45 @@ impl ElectionLease {
         written.map(|object| self.keep_newest(object).map(RecordAnswer::Written)).transpose()
     }
 
-    async fn read(&self) -> Result<RecordAnswer, LeaseError> {
+    async fn read(&self, reports: &Reports) -> Result<RecordAnswer, LeaseError> {
         let kept = self.last().as_ref().map(ResourceExt::resource_version);
-        let listed = self.leases.list_lock().await?;
+        let listed = self.list_and_fetch(reports).await?;
         let at = self.version(listed.metadata.resource_version.as_deref())?;
         // The list is newer than what was known before it, also if a restore has lowered the object's version.
         self.last().take_if(|last| Some(last.resource_version()) == kept);
         let record = listed.items.into_iter().next().map(|object| self.keep_newest(object)).transpose()?;
         Ok(RecordAnswer::Read { record, at, server: Server::ONLY })
+    }
+
+    /// A LIST waits 3 s for a watch cache that lags, and a GET does not. So GETs show the object meanwhile.
+    async fn list_and_fetch(&self, reports: &Reports) -> Result<ObjectList<DynamicObject>, LeaseError> {
+        let (began, mut fetch_time) = (clock::now().boot, None);
+        let delay = self.read_time().expected_max().max(FETCH_DELAY);
+        let fetches = async {
+            sleep(delay).await;
+            loop {
+                let sent = clock::now().boot;
+                // The LIST reports failures, and only it can say at which version the object is missing.
+                let Ok(found) = self.leases.get(&self.leases.config.name).await else { break };
+                fetch_time = Some(clock::now().boot.since(sent));
+                let Some(Ok(record)) = found.map(|object| self.keep_newest(object)) else { break };
+                reports.tell_fetched(record).await;
+                sleep(FETCH_INTERVAL).await;
+            }
+            pending().await
+        };
+        let listed = tokio::select! {
+            biased;
+            listed = self.leases.list_lock() => listed,
+            never = fetches => never,
+        };
+        let list_time = listed.is_ok().then(|| clock::now().boot.since(began));
+        self.read_time().note(fetch_time.or(list_time).unwrap_or_default());
+        listed
+    }
+
+    fn read_time(&self) -> MutexGuard<'_, ResponseTime> {
+        self.read_time.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reports every change until the API server ends the watch.

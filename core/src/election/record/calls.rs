@@ -32,6 +32,13 @@ pub enum RecordEvent {
         /// The answer, or why there is none.
         result: Result<RecordAnswer, RecordError>,
     },
+    /// A read of a Lease still waits, and a request that was sent after it has found the record. Never from a cache.
+    Fetched {
+        /// The id of the read, which goes on.
+        id: OpId,
+        /// The current record.
+        record: SharedRecord,
+    },
     /// The watched record has changed. One event per change, in order.
     Changed {
         /// The id with which the watch was opened.

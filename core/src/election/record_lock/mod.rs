@@ -17,6 +17,7 @@ mod claim;
 mod confirmation;
 mod dead_standbys;
 mod deputy;
+mod fetched;
 mod holding;
 mod lease_change;
 mod old_record;
@@ -117,6 +118,7 @@ impl RecordLock {
     pub(super) fn handle_event(&mut self, now: ClockReading, event: RecordEvent) {
         match event {
             RecordEvent::Answered { id, result } => self.on_answered(now, id, result),
+            RecordEvent::Fetched { id, record } => self.on_fetched(now, id, record),
             RecordEvent::Changed { watch, record } if self.watch.is_current(watch) => {
                 self.observe_record(now, record.version, Some(record), Source::Watch);
             }

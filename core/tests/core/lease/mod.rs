@@ -3,6 +3,7 @@
 pub mod api_server;
 mod edited;
 mod handover;
+mod lagging_cache;
 mod line;
 mod long_lease;
 mod losing;

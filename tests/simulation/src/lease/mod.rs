@@ -40,6 +40,8 @@ type LeaseWorld = World<Kubernetes>;
 pub(crate) enum LeaseWorldEvent {
     /// A request reaches its API server.
     Arrives(SentRequest),
+    /// The GET beside a read that waits for the cache reaches its API server.
+    Fetches(SentRequest),
     /// The store has not answered the API server.
     Fails(SentRequest),
     /// A request for a watch reaches its API server.
@@ -113,7 +115,7 @@ impl Store for Kubernetes {
         let clients = if bare || !random.once_in(4) { 0 } else { 1 + random.below(2) };
         let servers = 1 + random.below(3);
         let (plan, gap_limits) = if scenario.profile == FaultProfile::Overload {
-            overload::plan(scenario.seed)
+            overload::plan(scenario.seed, servers)
         } else {
             (faults::plan(scenario, nodes.len(), servers, clients), checks::GapLimits::in_all(Duration::MAX))
         };
@@ -157,6 +159,7 @@ impl Store for Kubernetes {
     fn handle_event(world: &mut LeaseWorld, event: LeaseWorldEvent) {
         match event {
             LeaseWorldEvent::Arrives(sent) => world.arrives(sent),
+            LeaseWorldEvent::Fetches(sent) => world.fetches(&sent),
             LeaseWorldEvent::Fails(sent) => world.store_times_out(&sent),
             LeaseWorldEvent::Watches { node, life, id, from, server } => world.watches(node, life, id, from, server),
             LeaseWorldEvent::Brings(change) => world.brings(change),

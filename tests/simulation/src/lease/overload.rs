@@ -18,10 +18,12 @@ const NEW_WATCHES: GapLimits = GapLimits { each: Duration::from_secs(2), all: Du
 /// A holder gives up after one lease without leading. It learns that up to one lease late. If it learns nothing in
 /// time, its lease expires.
 const REPLACEMENT: GapLimits = GapLimits::in_all(Duration::from_secs(35));
+/// A standby whose watch seems to work reads when a renewal is overdue, 7.5 s after it has seen the last one.
+const UNSEEN_HANDOVER: GapLimits = GapLimits::in_all(Duration::from_secs(10));
 const NOTHING: GapLimits = GapLimits::in_all(Duration::ZERO);
 
 /// The faults of a run, and how long there may be no leader after the first one.
-pub(super) fn plan(seed: u64) -> (Vec<PlannedFault<LeaseFault>>, GapLimits) {
+pub(super) fn plan(seed: u64, servers: usize) -> (Vec<PlannedFault<LeaseFault>>, GapLimits) {
     let mut random = SeededRandom::of(seed, "lease overload");
     let kind = random.below(7);
     let mut seconds = |least, most| random.nanos(Duration::from_secs(least), Duration::from_secs(most));
@@ -33,9 +35,14 @@ pub(super) fn plan(seed: u64) -> (Vec<PlannedFault<LeaseFault>>, GapLimits) {
         2 => (LeaseFault::Sidecar(SidecarFault::HearsLate { whom: holder, by: seconds(9, 15), lasts }), REPLACEMENT),
         3 => (LeaseFault::Throttles { retry_after: Duration::from_secs(32), lasts: seconds(1, 5) }, NOTHING),
         4 => (LeaseFault::WatchGoesSilent { whom: everybody, ends_after: lasts }, HANDOVER),
-        _ => (LeaseFault::WatchesFail { how: WatchFault::draw(&mut random), lasts }, HANDOVER),
+        5 => (LeaseFault::WatchesFail { how: WatchFault::draw(&mut random), lasts }, HANDOVER),
+        _ => (LeaseFault::CacheLags { server: 0, by: seconds(10, 30) }, UNSEEN_HANDOVER),
     };
     let mut faults = vec![PlannedFault { at: begins, fault }];
+    if let LeaseFault::CacheLags { by, .. } = fault {
+        let lags = |at, by| move |server| PlannedFault { at, fault: LeaseFault::CacheLags { server, by } };
+        faults.extend((1..servers).map(lags(begins, by)).chain((0..servers).map(lags(begins + lasts, 0))));
+    }
     if !matches!(kind, 1..=3) {
         let at = begins + random.nanos(Duration::from_secs(30), Duration::from_secs(90));
         let fault = LeaseFault::Sidecar(SidecarFault::Machine(

@@ -31,7 +31,7 @@ pub(super) struct SimulatedApiServer {
     /// By how many nanoseconds its cache lags from now on.
     pub(super) lag: u64,
     /// When its cache knows the last change.
-    caught_up_at: u64,
+    pub(super) caught_up_at: u64,
     pub(super) watches: Vec<ServerWatch>,
 }
 

@@ -18,6 +18,10 @@ const WATCH_TIME_MAX: Duration = Duration::from_secs(120);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(32);
 /// How long the API server waits for a store that is down.
 const STORE_TIMEOUT: u64 = 1_000_000_000;
+/// How long a LIST waits for the cache before the API server asks the store.
+const CACHE_WAIT_MAX: u64 = 3_000_000_000;
+/// When the adapter sends a GET beside a LIST that waits.
+const FETCH_DELAYS: [u64; 3] = [250_000_000, 1_250_000_000, 2_250_000_000];
 
 /// The version of the store that an event shows.
 pub(super) fn version_of(event: &Event) -> Option<Revision> {
@@ -27,6 +31,7 @@ pub(super) fn version_of(event: &Event) -> Option<Revision> {
             Some(*at)
         }
         RecordEvent::Answered { result: Ok(RecordAnswer::Written(object)), .. }
+        | RecordEvent::Fetched { record: object, .. }
         | RecordEvent::Changed { record: object, .. } => Some(object.version),
         RecordEvent::Answered { result: Err(_), .. }
         | RecordEvent::Notified { .. }
@@ -69,8 +74,32 @@ impl LeaseWorld {
             }
             return self.after(STORE_TIMEOUT, LeaseWorldEvent::Fails(sent));
         }
+        let cache_wait = server.caught_up_at.saturating_sub(self.now).min(CACHE_WAIT_MAX);
         let result = self.apply(&sent);
-        self.answers(&sent, result);
+        if sent.call != RecordCall::Read {
+            return self.answers(&sent, result);
+        }
+        for delay in FETCH_DELAYS.into_iter().filter(|delay| *delay < cache_wait) {
+            self.after(delay, LeaseWorldEvent::Fetches(sent.clone()));
+        }
+        self.send_answer(&sent, cache_wait, result);
+    }
+
+    /// A GET asks the store, not the cache. The adapter reports neither its failure nor a missing object.
+    pub(super) fn fetches(&mut self, sent: &SentRequest) {
+        let (store, server) = (&self.store, &self.store.servers[self.server_of(sent.node)]);
+        let cut_until = store.sidecars.networks[sent.node].cut_to_until;
+        let faults_end = [
+            cut_until,
+            server.down_until,
+            server.frozen_until,
+            store.down_until,
+            store.throttles_until,
+            store.refuses_until,
+        ];
+        if let Some(record) = store.data.object().filter(|_| faults_end.iter().all(|end| *end <= self.now)).cloned() {
+            self.send_back(sent, 0, RecordEvent::Fetched { id: sent.id, record });
+        }
     }
 
     fn apply(&mut self, sent: &SentRequest) -> Result<RecordAnswer, RecordError> {

@@ -80,6 +80,7 @@ impl RecordAdapter {
             RecordEvent::Changed { watch, .. }
             | RecordEvent::Deleted { watch, .. }
             | RecordEvent::Notified { watch } => self.watches.contains(watch),
+            RecordEvent::Fetched { id, .. } => self.reads.contains_key(id),
             RecordEvent::HolderGone(_) => true,
             RecordEvent::WatchEnded { watch, .. } => self.watches.remove(watch),
         }
@@ -181,13 +182,17 @@ impl<S: RecordStore> World<S> {
         at_server: u64,
         result: Result<RecordAnswer, RecordError>,
     ) {
-        let SentRequest { node, life, id, .. } = *sent;
+        self.send_back(sent, at_server, RecordEvent::Answered { id: sent.id, result });
+    }
+
+    pub(crate) fn send_back(&mut self, sent: &SentRequest, at_server: u64, event: RecordEvent) {
+        let SentRequest { node, life, .. } = *sent;
         let network = self.store.sidecars().networks[node];
         if network.cut_back_until > self.now {
             return;
         }
         let way = at_server + self.message_delay(node) + network.late.at(self.now);
-        self.after(way, WorldEvent::Tells { node, life, event: Event::Record(RecordEvent::Answered { id, result }) });
+        self.after(way, WorldEvent::Tells { node, life, event: Event::Record(event) });
     }
 
     /// The store has carried out a write. `lease_counts`: the holder that it replaces could rely on its lease.

@@ -23,6 +23,14 @@ pub struct Floor {
     record: Revision,
 }
 
+impl Floor {
+    /// The highest version at which the store is known to have had this record, which was read after the floor was
+    /// known. A record that has changed since must be above the floor of the store, unless the store was restored.
+    pub fn store_version_with(self, record: &SharedRecord) -> Revision {
+        if record.version == self.record { self.store } else { record.version }
+    }
+}
+
 impl History {
     pub const EMPTY: Self = Self {
         floor: Floor { store: Revision(0), record: Revision(0) },

@@ -139,6 +139,7 @@ impl Deputies {
         }
         let Some(Event::Record(
             RecordEvent::Changed { record, .. }
+            | RecordEvent::Fetched { record, .. }
             | RecordEvent::Answered {
                 result: Ok(RecordAnswer::Written(record) | RecordAnswer::Read { record: Some(record), .. }),
                 ..
