@@ -13,14 +13,14 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::connect::Dialler;
 use super::connection::{CONNECT_LIMIT, Connection};
-use super::error::connection_replaced;
+use super::error::{connection_replaced, is_no_leader};
 use super::task_report::ConnectionListener;
 use crate::clock;
 use crate::election::etcd::CallError;
 use crate::time::Instant;
 
 /// How many members without a leader are left in each `REDIAL_PERIOD`. A working etcd of seven has at most three.
-pub(super) const REDIALS_MAX: usize = 3;
+const REDIALS_MAX: usize = 3;
 /// An etcd that has no leader at all thus gets one new connection a second.
 const REDIAL_PERIOD: Duration = Duration::from_secs(3);
 
@@ -163,6 +163,20 @@ impl State {
         self.redials.extend(is_allowed.then_some(now));
         is_allowed
     }
+}
+
+/// Repeats a read if the next connection may reach a better member. It is for commands that report the first failure.
+pub(super) async fn with_redials<T, Read>(read: impl Fn() -> Read) -> Result<T, CallError>
+where
+    Read: Future<Output = Result<T, CallError>>,
+{
+    for _ in 0..REDIALS_MAX {
+        match read().await {
+            Err(error) if is_no_leader(&error) || error == connection_replaced() => {}
+            result => return result,
+        }
+    }
+    read().await
 }
 
 /// Returns a healthy connection once it is clearly ahead of `silent`. A server that is busy, or was paused, serves its

@@ -8,10 +8,10 @@ use etcd_client::GetOptions;
 use futures_util::StreamExt as _;
 
 use super::calls::observe;
-use super::channel::REDIALS_MAX;
+use super::channel::with_redials;
 use super::cluster::Cluster;
 use super::endpoint::Endpoint;
-use super::error::{EtcdError, call_error, connection_replaced, from_client_error, is_no_leader, store_error};
+use super::error::{EtcdError, call_error, from_client_error, store_error};
 use super::keys::ElectionKeys;
 use super::pool::ATTEMPT_TIMEOUT;
 use super::probe::ask_version;
@@ -68,7 +68,7 @@ impl KeySurveyor {
         for untried in (0..endpoints.len()).rev() {
             let reader = Reader { endpoint: &endpoints[0], timeout: *timeout };
             let read = tokio::select! {
-                read = reader.read(scope, election, key) => read,
+                read = with_redials(|| reader.read(scope, election, key)) => read,
                 error = reader.endpoint.overtaken(ATTEMPT_TIMEOUT), if untried > 0 => Err(error),
             };
             match read {
@@ -105,21 +105,11 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Reads again if the next connection may reach a better member.
     async fn read(self, scope: SurveyScope, election: &ElectionName, key: &LockKeyName) -> Result<Survey, CallError> {
-        let mut redials = 0;
-        loop {
-            let read = match scope {
-                SurveyScope::Election => self.one(election, key).await,
-                SurveyScope::Namespace => self.all(&format!("{DEFAULT_PREFIX}{}/", election.namespace)).await,
-                SurveyScope::Store => self.all(DEFAULT_PREFIX).await,
-            };
-            match read {
-                Err(error) if redials < REDIALS_MAX && (is_no_leader(&error) || error == connection_replaced()) => {
-                    redials += 1
-                }
-                read => return read,
-            }
+        match scope {
+            SurveyScope::Election => self.one(election, key).await,
+            SurveyScope::Namespace => self.all(&format!("{DEFAULT_PREFIX}{}/", election.namespace)).await,
+            SurveyScope::Store => self.all(DEFAULT_PREFIX).await,
         }
     }
 

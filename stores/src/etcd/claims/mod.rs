@@ -18,6 +18,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use self::keys::ClaimKeys;
 use self::layouts::OtherLayout;
 use self::sessions::Opening;
+use super::channel::with_redials;
 use super::cluster::Cluster;
 use super::error::store_error;
 use super::pool::{Endpoints, Pool};
@@ -141,8 +142,10 @@ impl EtcdClaims {
         let known = known.map_err(|error| error.during(&self.rotation))?;
         let granted_in = OnceLock::new();
         let send = |link| self.send(link, &known, operations, &granted_in);
+        let call = || known.in_use().call(timeout, send);
+        let call = async { if self.user == ClaimsUser::Reader { with_redials(call).await } else { call().await } };
         let result = tokio::select! {
-            result = known.in_use().call(timeout, send) => result,
+            result = call => result,
             Some((place, answer)) = self.renew_elsewhere(&known, operations, timeout) => {
                 self.for_session.change_to_other(&known, place);
                 self.for_names.change_to_other(&known, place);
