@@ -103,7 +103,7 @@ mod slow {
         let timed = |what: &str, run: &dyn Fn() -> Result<()>| {
             let began = Moment::now();
             run().map(|()| {
-                figure(&format!("{what} with a frozen member"), format!("{:.2?}", Moment::now().since(began)))
+                figure(&format!("{what} with a frozen member"), format!("{:.2?}", Moment::now().since(began)));
             })
         };
         timed("once", &|| program.once("job"))?;
