@@ -74,10 +74,8 @@ impl Name {
     fn finish(&mut self, number: u64, result: io::Result<Vec<SocketAddr>>) {
         self.running -= 1;
         self.join_until.take_if(|_| number == self.newest);
-        let answer = result.map(Some).unwrap_or_else(|error| {
-            self.last_error = error.to_string();
-            NO_ADDRESS_TEXTS.iter().any(|text| self.last_error.contains(text)).then(Vec::new)
-        });
+        let answer = result.map_err(|error| self.last_error = error.to_string()).ok();
+        let answer = answer.or_else(|| NO_ADDRESS_TEXTS.iter().any(|it| self.last_error.contains(it)).then(Vec::new));
         if let Some(addresses) = answer.filter(|_| number > self.answered) {
             (self.addresses, self.answered) = (addresses, number);
         }
@@ -228,7 +226,7 @@ impl Address {
                 return;
             }
         }
-        pending().await
+        pending::<()>().await;
     }
 }
 
