@@ -149,6 +149,8 @@ fn the_primary_is_found_behind_a_replica_a_frozen_and_a_read_only_server() -> Re
     refused(&sidecar("a", &replica.url()), "only a primary is used")?;
     refused(&sidecar("a", &format!("{url}?options=-cdefault_transaction_read_only=on")), "only a primary is used")?;
     replica.freeze()?;
+    let unanswered = sidecar("a", &replica.url()).with(&["--log-level", "debug"]);
+    refused(&unanswered, &format!("{}: no answer within", replica.address()))?;
     leading(sidecar("frozen", &format!("{url}?connect_timeout=600"))).map(drop)
 }
 

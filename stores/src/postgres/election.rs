@@ -7,8 +7,9 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
-use super::connector::LinkUse;
+use super::connector::{Connected, LinkUse};
 use super::database::Database;
+use super::failure::PostgresError;
 use super::link::Link;
 use super::listener::{Listener, channel};
 use super::record::{read_record, record_json};
@@ -36,7 +37,16 @@ impl ElectionRow {
         Self { rows, listener: Listener::new(me.as_str()), most_failovers: AtomicI64::new(0) }
     }
 
+    /// Fails just before the core reports an overdue call, so that the log shows what each host has said. The search goes
+    /// on, and the core repeats the call.
+    async fn connect(&self, timeout: Duration) -> Connected {
+        let (connector, wait) = (&self.rows.link.connector, timeout * 19 / 20);
+        let connected = tokio::time::timeout(wait, connector.connection(timeout)).await;
+        connected.unwrap_or_else(|_elapsed| Err(connector.explain_silence(PostgresError::silent(wait), None)))
+    }
+
     async fn carry_out(&self, call: RecordCall, timeout: Duration) -> Result<RecordAnswer, RecordError> {
+        self.connect(timeout).await?;
         let written = match call {
             RecordCall::Read => {
                 let answer = self.rows.read("", timeout).await?;

@@ -89,12 +89,12 @@ impl PoolerTest {
             while !session.notified().await?.contains(&payload) {}
             Ok::<_, PostgresError>(())
         };
-        let Ok(arrived) = timeout(TEST_TIMEOUT + response_time, arrives).await else {
+        let Ok(result) = timeout(TEST_TIMEOUT + response_time, arrives).await else {
             *self.failed_tests() = Some((failed.saturating_add(1), clock::now().boot));
             within(limit, session.execute(&format!("UNLISTEN {test}"))).await?;
             return Err(PostgresError::passing(NOT_PASSED_ON));
         };
-        arrived?;
+        result?;
         *self.failed_tests() = None;
         within(limit, session.execute(&format!("LISTEN {channel}; UNLISTEN {test}"))).await?;
         Ok(primary)
