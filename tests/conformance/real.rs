@@ -193,7 +193,8 @@ impl TestedEtcd for RealEtcd {
         let id = self.next_id();
         self.patience.insert(id, Instant::now() + 2 * patience);
         let queued = self.leases.queued(who, &call);
-        let request = Request { id: OpId(id), endpoint: EndpointId(member), timeout: patience, queued, call };
+        // The adapter gives up after four attempt timeouts.
+        let request = Request { id: OpId(id), endpoint: EndpointId(member), timeout: patience / 4, queued, call };
         self.client(who)?.etcd.request(request);
         Ok(SentCall { who, id })
     }
