@@ -42,8 +42,8 @@ impl Trial<'_> {
             ("new sidecar", &|| lasts(&Sidecar::start_leader(&options("new"))?.0)),
             ("once", &|| self.runs(&["once", "job", "--every=1h", "--take-over"], &alone)),
             ("once with a sidecar", &|| self.runs(&["once", "job", "--every=1h"], &[&api])),
-            ("lock", &|| self.runs(&["lock", "import", "--wait=20s"], &alone)),
-            ("lock with a sidecar", &|| self.runs(&["lock", "import", "--wait=20s"], &[&api])),
+            ("lock", &|| self.runs(&["lock", "import"], &alone)),
+            ("lock with a sidecar", &|| self.runs(&["lock", "import"], &[&api])),
         ];
         Ok(thread::scope(|scope| {
             let mut failures = Vec::new();

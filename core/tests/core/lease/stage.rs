@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Candidate, Effect, Event, LockKind, Memory, Notice, PublicState, Reason, RecordAnswer, RecordCall, RecordEffect,
+    Candidate, Effect, Event, LockKind, Memory, Notice, PublicState, Reason, RecordCall, RecordEffect,
     RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordRequest, Settings, View,
 };
 use bellwether_core::ids::{Identity, OpId, Revision, WatchId};
