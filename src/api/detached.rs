@@ -60,7 +60,7 @@ pub(super) struct WaitingPoll {
     pub(super) waited: ResumedPoll,
 }
 
-/// A request that waits for a named lock, or for a change of its shards.
+/// A request that waits for a named lock, for a change of its shards, or for the check of a successor.
 pub(super) struct WaitingTake {
     /// The metrics count it under this path.
     pub(super) path: &'static str,

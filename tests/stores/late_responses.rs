@@ -89,6 +89,39 @@ mod slow {
         Ok(())
     }
 
+    /// The check of the successor takes longer than an ordinary HTTP request may.
+    #[tokio::test]
+    async fn a_leader_hands_over_through_a_slow_store() -> Result<()> {
+        let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let (flags, proxy) = store.behind_proxy()?;
+        let flags: Vec<_> = flags.iter().map(String::as_str).chain(["--lease-ttl=60s"]).collect();
+        let options = |name| SidecarOptions::new(PROGRAM, name, &[]).with(&flags);
+        let (leader, _) = Sidecar::start_leader(&options("one"))?;
+        let standby = Sidecar::start_standby(&options("two"), "one")?;
+        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1500)));
+        WAIT.until("a slow renewal", || Ok(leader.metric("bellwether_renewal_duration_seconds_sum")? >= Some(1.5)))?;
+        let api = format!("--api={}", leader.http());
+        ensure!(Command::new(PROGRAM).args(["resign", "--to=two", &api]).status()?.success());
+        standby.wait_until_leading().map(drop)
+    }
+
+    #[tokio::test]
+    async fn a_request_whose_client_has_given_up_begins_no_run() -> Result<()> {
+        let store = LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
+        let (flags, proxy) = store.behind_proxy()?;
+        let flags: Vec<_> = flags.iter().map(String::as_str).collect();
+        let (sidecar, _) = Sidecar::start_leader(&SidecarOptions::new(PROGRAM, "one", &[]).with(&flags))?;
+        let post = |path: &str| anyhow::Ok(sidecar.request("POST", path, &[("content-length", "0")])?.status);
+        let run = "1".repeat(32);
+        proxy.set(Direction::ToClient, Flow::Silent);
+        assert_eq!(post(&format!("/once/job?every=1h&run={run}"))?, 503);
+        proxy.heal();
+        // This request waits for the end of the first one, because it has the same id.
+        WAIT.until("the end of the request", || Ok(post(&format!("/once/job/end?run={run}"))? != 503))?;
+        assert_eq!(post("/once/job?every=1h")?, 200);
+        Ok(())
+    }
+
     #[tokio::test]
     async fn a_slow_etcd_stops_no_work() -> Result<()> {
         check(Lock::Etcd).await

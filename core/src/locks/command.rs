@@ -395,6 +395,17 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_store_is_awaited_beyond_the_wait_until_it_fails_or_a_minute_has_passed() {
+        for (millis, why) in [(11_000, "connection refused"), (60_000, STORE_IS_SLOW)] {
+            let mut command = LockCommand::new(at(0), 1, Some(Duration::ZERO), None);
+            let again = answer(&mut command, 3000, CommandReply::Unknown(STORE_IS_SLOW.into(), None));
+            assert!(matches!(again, Some(CommandAction::Ask(RequestKind::Take { .. }))), "{again:?}");
+            let last = answer(&mut command, millis, CommandReply::Unknown(why.into(), None));
+            assert_eq!(last, Some(CommandAction::Ask(RequestKind::Release)));
+        }
+    }
+
+    #[test]
     fn a_lost_lock_is_the_result_whatever_the_command_exits_with() {
         let mut command = LockCommand::new(at(0), 1, None, None);
         answer(&mut command, 0, granted(0, 10_000));

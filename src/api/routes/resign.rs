@@ -7,10 +7,13 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Response, StatusCode, Uri, header};
+use axum::response::IntoResponse as _;
 use serde::Serialize;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;
 
+use crate::api::connection::AnswerExtension;
+use crate::api::detached::{Detached, WaitingTake};
 use crate::api::listener::Peer;
 use crate::api::query::{bad_request, query_pairs, truncated};
 use crate::api::refusal::{Refusal, json};
@@ -19,6 +22,7 @@ use crate::api::shared::Shared;
 use crate::election::{Event, HandoverRefusal, NotLeading, SUCCESSOR_CHECK_TIMEOUT_MAX, View};
 use crate::ids::{Identity, Term};
 use crate::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
+use crate::telemetry::metrics::PushKind;
 use crate::timestamps::millis;
 
 /// JSON logs show this name and users filter by it, so it does not follow the path of the module.
@@ -66,13 +70,26 @@ pub(super) async fn resign(
     State(shared): State<Arc<Shared>>,
     _allowed: Allowed,
     Extension(peer): Extension<Peer>,
-    uri: Uri,
+    Extension(answer): AnswerExtension,
+    http: axum::http::Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
-    let Parameters { cooldown, to } = parameters(&uri)?;
-    let mut term = leading_term(&shared)?;
+    let parameters = parameters(http.uri())?;
+    // With a slow store, the check of a successor takes longer than an ordinary request may.
+    let slot = parameters.to.as_ref().and_then(|_| shared.push_slots.take(PushKind::Locks));
+    let response = async move { step_down(&shared, peer, parameters).await.into_response() };
+    let Some(slot) = slot else { return Ok(response.await) };
+    match answer.detach(Detached::WaitingTake(WaitingTake::new(&http, "/resign", response), slot)).await {}
+}
+
+async fn step_down(
+    shared: &Shared,
+    peer: Peer,
+    Parameters { cooldown, to }: Parameters,
+) -> Result<Response<Body>, Refusal> {
+    let mut term = leading_term(shared)?;
     match &to {
-        Some(to) => term = hand_over(&shared, to, cooldown).await?,
-        None => send(&shared, Event::Resign { cooldown })?,
+        Some(to) => term = hand_over(shared, to, cooldown).await?,
+        None => send(shared, Event::Resign { cooldown })?,
     }
     let to = to.as_ref().map(Identity::as_str);
     tracing::info!(target: LOG_TARGET, %peer, cooldown = %HumanDuration(cooldown), to, "asked to resign");

@@ -73,7 +73,9 @@ impl Causes {
     /// Why the own session was not renewed.
     pub(super) fn of_renewal(&self) -> String {
         match &self.of_renewal {
-            Cause::Unknown => "the store was slow, or this process was paused".into(),
+            Cause::Unknown => {
+                "the store was slow, or this process was paused; a longer --lease-ttl allows for both".into()
+            }
             Cause::Failure(why) => format!("the last failure was: {why}"),
             Cause::Deletion => "its session was deleted".into(),
         }

@@ -13,6 +13,7 @@ use crate::clock;
 use crate::election::Participation;
 use crate::ids::{Epoch, Identity};
 use crate::input::HumanDuration;
+use crate::resolver::{Address, resolve};
 use crate::timings::Timings;
 
 /// The median of three requests ignores one that is slow by chance.
@@ -149,13 +150,13 @@ impl Findings {
         if let Ok(ip) = host.trim_matches(['[', ']']).parse::<IpAddr>() {
             return Some(vec![(ip, port).into()]);
         }
-        let found = match timeout(limit, tokio::net::lookup_host((host, port))).await {
+        let found = match timeout(limit, resolve(host, port)).await {
             Ok(found) => found.map_err(|error| error.to_string()),
             Err(_elapsed) => Err(format!("no response within {}", HumanDuration(limit))),
         };
         let advise =
             |why| format!("{host} does not resolve: {why}; check its spelling in {setting}, and the name server");
-        let addresses: Vec<_> = self.require(topic, found.map_err(advise))?.collect();
+        let addresses: Vec<_> = self.require(topic, found.map_err(advise))?.iter().map(Address::socket).collect();
         let ips: Vec<_> = addresses.iter().map(|address| address.ip().to_string()).collect();
         self.pass(topic, format!("{host} resolves to {}", ips.join(", ")));
         Some(addresses)

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Candidate, Effect, Event, LockKind, Memory, Notice, PublicState, Reason, RecordCall, RecordEffect,
-    RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordRequest, Settings, View,
+    Candidate, Effect, Event, LockKind, Memory, Notice, PublicState, Reason, RecordCall, RecordEffect, RecordError,
+    RecordErrorKind, RecordEvent, RecordKind, RecordRequest, Settings, View,
 };
 use bellwether_core::ids::{Identity, OpId, Revision, WatchId};
 use bellwether_core::time::{ClockReading, Instant, WallTime};
