@@ -112,7 +112,7 @@ mod slow {
         let flags: Vec<_> = flags.iter().map(String::as_str).collect();
         let (sidecar, _) = Sidecar::start_leader(&SidecarOptions::new(PROGRAM, "one", &[]).with(&flags))?;
         let post = |path: &str| anyhow::Ok(sidecar.request("POST", path, &[("content-length", "0")])?.status);
-        let run = "1".repeat(32);
+        let run = "11111111-1111-4111-8111-111111111111";
         proxy.set(Direction::ToClient, Flow::Silent);
         assert_eq!(post(&format!("/once/job?every=1h&run={run}"))?, 503);
         proxy.heal();

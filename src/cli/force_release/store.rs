@@ -7,6 +7,7 @@ use crate::election::{
     BlockingLock, Effect, Event, ForcedWrite, LockKind, RecordCall, RecordEffect, RecordEvent, RecordRequest,
 };
 use crate::ids::{EndpointId, Identity, LeaseId, Nonce, OpId};
+use crate::input::HumanDuration;
 use crate::stores::contract::{LockAdapter, LockHolder, LockReport, LockState, Store, StoreError, Surveyor};
 use crate::timings::{Timings, TimingsRequest};
 
@@ -60,13 +61,17 @@ impl<'a> LockAccess<'a> {
             ForcedWrite::Etcd(call) => {
                 let endpoint = EndpointId(attempt % self.store.description().endpoints().len());
                 let request = Request { id, endpoint, timeout, queued: over.queued(), call: *call };
-                send(&mut *adapter, Effect::Etcd(EtcdEffect::Request(request))).await
+                send(&mut *adapter, timeout, Effect::Etcd(EtcdEffect::Request(request))).await
             }
             ForcedWrite::Record(write) => {
                 // A write replaces the whole object, so the adapter must know the fields that the core does not.
                 for call in [RecordCall::Read, RecordCall::Write(write)] {
-                    send(&mut *adapter, Effect::Record(RecordEffect::Request(RecordRequest { id, timeout, call })))
-                        .await?;
+                    send(
+                        &mut *adapter,
+                        timeout,
+                        Effect::Record(RecordEffect::Request(RecordRequest { id, timeout, call })),
+                    )
+                    .await?;
                 }
                 Ok(())
             }
@@ -82,8 +87,14 @@ impl Reading {
     }
 }
 
-async fn send(adapter: &mut dyn LockAdapter, request: Effect) -> Result<(), String> {
+/// An adapter would wait beyond its attempt timeout, but `--timeout` is a limit.
+async fn send(adapter: &mut dyn LockAdapter, limit: Duration, request: Effect) -> Result<(), String> {
     adapter.carry_out(request);
+    let late = |_elapsed| format!("no answer within {}", HumanDuration(limit));
+    tokio::time::timeout(limit, response(adapter)).await.map_err(late)?
+}
+
+async fn response(adapter: &mut dyn LockAdapter) -> Result<(), String> {
     loop {
         match adapter.next_report().await.map_err(|error| error.to_string())? {
             LockReport::Event(Event::Etcd(EtcdEvent::Answered { result, .. })) => {
