@@ -161,15 +161,17 @@ pub(crate) async fn connect(host: &str, port: u16, after: Option<SocketAddr>) ->
     if let Some(after) = after {
         addresses.sort_by_key(|address| (address.socket <= after, address.socket));
     }
-    let connected = first_success(addresses, |address| async move { address.connect().await }).await;
+    let connected =
+        first_success(addresses, NEXT_ADDRESS_DELAY, |address| async move { address.connect().await }).await;
     // An address of a family that this machine lacks fails first, and its error says least.
     connected.map_err(|mut errors| errors.pop().expect("a resolved name has an address"))
 }
 
-/// Begins an attempt for each address in turn, until one succeeds. A silent address does not hold up the next, and a
-/// slow one can still win.
+/// Begins an attempt for each address in turn, until one succeeds. A silent address holds up the next only for
+/// `head_start`, and a slow one can still win.
 pub(crate) async fn first_success<T, E, Attempt: Future<Output = Result<T, E>>>(
     addresses: Vec<Address>,
+    head_start: Duration,
     mut attempt: impl FnMut(Address) -> Attempt,
 ) -> Result<T, Vec<E>> {
     let (mut untried, mut attempts, mut errors) = (addresses.into_iter(), FuturesUnordered::new(), Vec::new());
@@ -182,7 +184,7 @@ pub(crate) async fn first_success<T, E, Attempt: Future<Output = Result<T, E>>>(
                 Some(Err(error)) => errors.push(error),
                 None => return Err(errors),
             },
-            () = sleep(NEXT_ADDRESS_DELAY), if untried.len() > 0 => {}
+            () = sleep(head_start), if untried.len() > 0 => {}
         }
     }
 }
@@ -341,6 +343,9 @@ mod tests {
         let attempt = |Address { socket, .. }| async move {
             if socket == loopback(1) { pending().await } else { Ok::<_, ()>(socket) }
         };
-        assert_eq!(first_success(resolve("silent.test", 0).await.unwrap(), attempt).await, Ok(loopback(2)));
+        assert_eq!(
+            first_success(resolve("silent.test", 0).await.unwrap(), NEXT_ADDRESS_DELAY, attempt).await,
+            Ok(loopback(2))
+        );
     }
 }

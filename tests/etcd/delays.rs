@@ -81,6 +81,33 @@ mod slow {
     }
 
     #[tokio::test]
+    async fn a_second_cluster_is_noticed_although_it_is_slow() -> Result<()> {
+        let (near, far) = (server().await?, server().await?);
+        let (_proxy, url) = delayed(&far, 0, Duration::from_millis(1400))?;
+        let mut once = Program::new(vec![near.endpoint(), url]).start("once", &["job", "--every=1h", "--", "true"])?;
+        assert_eq!(once.wait_exit()?.code(), Some(2));
+        Ok(())
+    }
+
+    /// A token names a position in etcd's log, and etcd holds each request back until it has reached that position.
+    #[tokio::test]
+    async fn a_token_that_a_wiped_etcd_holds_back_is_replaced() -> Result<()> {
+        let (etcd, mut program) = Program::with_users(EtcdOptions::fast()).await?;
+        let (wiped, _) = Program::with_users(EtcdOptions::fast()).await?;
+        let mut client = etcd.any_client().await?;
+        for _ in 0..200 {
+            client.put("key", "", None).await?;
+        }
+        let (proxy, url) = delayed(&etcd, 0, Duration::ZERO)?;
+        program.endpoints = vec![url];
+        let (sidecar, _) = Sidecar::start_leader(&program.sidecar("one"))?;
+        let before = logins(&wiped).await?;
+        proxy.retarget(wiped.client_address(0).parse()?);
+        support::eventually("a new login", async || Ok(logins(&wiped).await? > before)).await?;
+        sidecar.wait_for(|status, _| status == 503).map(drop)
+    }
+
+    #[tokio::test]
     async fn thirty_jobs_that_start_together_log_in_about_once_each() -> Result<()> {
         let (etcd, program) = Program::with_users(with_costly_logins()).await?;
         let (before, began, program) = (logins(&etcd).await?, Moment::now(), &program);

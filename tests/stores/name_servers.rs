@@ -4,11 +4,12 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use anyhow::Result;
 use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
-use support::{NameServer, Proxy, Sidecar, SidecarOptions, lab, tools, wait_for};
+use support::{Direction, Flow, NameServer, Proxy, Sidecar, SidecarOptions, lab, tools, wait_for};
 use tempfile::NamedTempFile;
 
 use crate::status::PROGRAM;
@@ -71,6 +72,33 @@ async fn connects_and_follows_the_name(lock: Lock) -> Result<()> {
         Ok(has_connection_to(NEW, port)? && !has_connection_to(OLD, port)?)
     })?;
     leads_in_a_new_term(&sidecar)
+}
+
+/// The second address may be a former primary, and must not win only because it is nearer.
+async fn keeps_to_the_first_address() -> Result<()> {
+    let hosts = NamedTempFile::new()?;
+    fs::write(&hosts, format!("{OLD} {NAME}\n{NEW} {NAME}\n"))?;
+    tools::run(&tools::program("ip")?, &["link", "set", "lo", "up"], "")?;
+    let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+    tools::run(&tools::program("mount")?, &["--bind", &hosts.path().display().to_string(), "/etc/hosts"], "")?;
+    let (arguments, proxy) = store.behind_proxy()?;
+    let listen_on = |ip| Proxy::start_on((ip, proxy.address().port()).into(), proxy.address());
+    let (first, second) = (listen_on(OLD)?, listen_on(NEW)?);
+    first.set(Direction::ToClient, Flow::Delay(Duration::from_millis(80)));
+    Sidecar::start_leader(&by_name(&arguments, proxy.address())?)?;
+    assert_eq!(second.accepted(), 0);
+    Ok(())
+}
+
+/// It fails if a login takes 2.5 s, as it may on a busy machine.
+mod soak {
+    #[test]
+    fn the_addresses_of_postgres_do_not_race() -> anyhow::Result<()> {
+        if !nix::unistd::geteuid().is_root() {
+            return support::skip("PostgreSQL refuses to run as the root of a user namespace");
+        }
+        support::lab::inside(async || super::keeps_to_the_first_address().await)
+    }
 }
 
 mod slow {

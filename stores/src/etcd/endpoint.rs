@@ -8,7 +8,7 @@ use bellwether_core::response_time::{ResponseTime, response_limit};
 use tokio::time::{sleep, timeout};
 
 use super::channel::Channel;
-use super::error::{call_error, login_pending, no_response};
+use super::error::{call_error, connection_replaced, login_pending, no_response};
 use super::login::Login;
 use super::second_tries::{SecondTries, is_out_of_order};
 use super::session::Session;
@@ -95,7 +95,16 @@ impl Endpoint {
             }
         };
         let result = timeout(limit, attempts).await;
-        result.unwrap_or_else(|_elapsed| Err(self.explain_timeout(no_response(limit), attempt_timeout)))
+        let result = result.unwrap_or_else(|_elapsed| Err(self.explain_timeout(no_response(limit), attempt_timeout)));
+        if let Some(login) = &self.login
+            && result
+                .as_ref()
+                .is_err_and(|error| error.kind == CallErrorKind::Timeout && *error != connection_replaced())
+            && self.channel.in_use().is_some_and(|connection| !is_out_of_order(&connection, attempt_timeout))
+        {
+            login.on_held_back();
+        }
+        result
     }
 
     /// A session for a stream or a watch.

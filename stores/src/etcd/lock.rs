@@ -275,6 +275,8 @@ impl Etcd {
 
     fn renew(&mut self, credentials: Credentials) -> Result<(), EtcdError> {
         self.endpoints = self.cluster.endpoints_for_election(&credentials, self.timings.lease_ttl(), &self.reports)?;
+        // The password may have changed too.
+        self.endpoints.iter().for_each(|endpoint| endpoint.drop_connection());
         self.credentials = credentials;
         Ok(())
     }

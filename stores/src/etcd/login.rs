@@ -4,7 +4,7 @@
 //! Endpoints share no token. They may belong to different etcds, and a foreign token can make etcd hold a request back
 //! instead of refusing it. That etcd would then count as down, and nobody would notice that there are two.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use hyper::header::HeaderValue;
@@ -31,6 +31,7 @@ pub(super) struct Login {
 
 pub(super) struct LoginAttempt {
     result: watch::Sender<Option<Result<Token, CallError>>>,
+    made_on: Weak<Connection>,
     _task: JoinSet<()>,
 }
 
@@ -50,6 +51,7 @@ impl Login {
         latest.take_if(|attempt| matches!(*attempt.result.borrow(), Some(Err(_))));
         Arc::clone(latest.get_or_insert_with(|| {
             let (result, mut task) = (watch::Sender::default(), JoinSet::new());
+            let made_on = Arc::downgrade(connection);
             let (channel, connection) = (Arc::clone(channel), Arc::clone(connection));
             let (auth, publisher) = (self.auth.clone(), result.clone());
             task.spawn(async move {
@@ -58,7 +60,7 @@ impl Login {
                 connection.set_logging_in(false);
                 publisher.send_replace(Some(token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)))));
             });
-            Arc::new(LoginAttempt { result, _task: task })
+            Arc::new(LoginAttempt { result, made_on, _task: task })
         }))
     }
 
@@ -69,6 +71,12 @@ impl Login {
     /// Forgets a token that etcd has refused, unless another call has replaced it.
     pub(super) fn on_refused(&self, refused: &Arc<LoginAttempt>) {
         self.latest().take_if(|latest| Arc::ptr_eq(latest, refused));
+    }
+
+    /// A request has timed out although etcd responds. If the token is from a connection that has ended, etcd may have
+    /// been wiped or restored since, and holds back each request with that token.
+    pub(super) fn on_held_back(&self) {
+        self.latest().take_if(|latest| latest.made_on.upgrade().is_none_or(|connection| connection.is_closed()));
     }
 
     pub(super) fn forget(&self) {

@@ -3,13 +3,15 @@
 //! Ids prove nothing: all etcds with default flags have the same ones. So a new key, the mark, is written through one
 //! endpoint and read from the others. The reads are linearizable, so a member that lags cannot miss it.
 
+use bellwether_core::response_time::response_limit;
 use etcd_client::PutOptions;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
 use super::endpoint::Endpoint;
-use super::error::call_error;
-use super::pool::{Endpoints, call_at};
+use super::error::{call_error, from_client_error};
+use super::pool::{ATTEMPT_TIMEOUT, Endpoints, call_at};
+use super::session::Session;
 use crate::election::etcd::{CallError, CallErrorKind};
 use crate::random::random;
 
@@ -66,6 +68,15 @@ pub(super) async fn write_mark(endpoint: &Endpoint, prefix: &str) -> Result<Stri
 }
 
 async fn has_key(endpoint: &Endpoint, key: &str) -> Result<bool, CallError> {
-    let found = call_at(endpoint, |mut client| async move { client.get(key, None).await }).await?;
+    let read = |session: Session| async move {
+        session.client().await?.get(key, None).await.map_err(|error| from_client_error(&error))
+    };
+    let found = match endpoint.call(ATTEMPT_TIMEOUT, read).await {
+        // A faster endpoint has overtaken this one, but cannot answer for it.
+        Err(error) if error.kind == CallErrorKind::Timeout => {
+            endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await?
+        }
+        found => found?,
+    };
     Ok(!found.kvs().is_empty())
 }

@@ -56,8 +56,9 @@ async fn open(database: &Arc<Database>, host: usize, limit: Duration, found: &mu
         open(None).await
     } else {
         let addresses = found.resolve(Topic::Dns, URL, (&login.host.name, login.host.port), limit).await?;
-        let addresses = addresses.into_iter().map(Address::from).collect();
-        first_success(addresses, |address| open(Some(address))).await.map_err(PostgresError::most_telling)
+        let addresses: Vec<_> = addresses.into_iter().map(Address::from).collect();
+        let head_start = super::search::head_start(&addresses);
+        first_success(addresses, head_start, |address| open(Some(address))).await.map_err(PostgresError::most_telling)
     };
     let worst = match opened {
         Ok(session) => return Some(session),

@@ -29,6 +29,9 @@ const ATTEMPT_OVERDUE: Duration = Duration::from_secs(4);
 /// With several hosts, old addresses serve only after this time, because a former primary may have kept its address while
 /// the primary has a new one. A look-up takes 5 s if the first name server is silent.
 const OLD_ADDRESSES_DELAY: Duration = Duration::from_millis(5250);
+/// The addresses of one name share this time, in which each is tried alone. They are not compared like hosts, so in a race
+/// two processes could choose different servers.
+const ADDRESSES_TIME: Duration = Duration::from_secs(5);
 
 /// A connection to a host that accepts writes.
 pub(super) struct Primary {
@@ -197,9 +200,17 @@ async fn connect(
         } else {
             resolver::resolve(name, port).await?
         };
-        resolver::first_success(addresses, |address| open(Some(address))).await.map_err(PostgresError::most_telling)
+        let head_start = head_start(&addresses);
+        resolver::first_success(addresses, head_start, |address| open(Some(address)))
+            .await
+            .map_err(PostgresError::most_telling)
     };
     timeout(limit, attempt).await.unwrap_or_else(|_elapsed| {
         Err(PostgresError::passing(format!("no connection within connect_timeout, {}", HumanDuration(limit))))
     })
+}
+
+/// How long each of these addresses is tried alone.
+pub(super) fn head_start(addresses: &[Address]) -> Duration {
+    ADDRESSES_TIME / u32::try_from(addresses.len().max(1)).unwrap_or(u32::MAX)
 }
