@@ -1,7 +1,7 @@
 //! Sends each request to the API server once, and waits for its response with [`Patience`].
 //!
-//! The second try is a read on a new connection. If it wins, all old connections are left, because they probably lead
-//! to the same frozen server.
+//! The second try is a read or a dry run on a new connection. If it wins, all old connections are left, because they
+//! probably lead to the same frozen server.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use bellwether_core::response_time::response_limit;
 use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
+use hyper::body::{Bytes, Incoming};
 use hyper::header::{ACCEPT, CONTENT_TYPE};
-use hyper::{HeaderMap, Method, Request, Response, Uri};
+use hyper::http::request::Parts;
+use hyper::{Method, Request, Response, Uri};
 use hyper_util::client::legacy;
 use kube::client::Body;
 use tokio::sync::watch;
@@ -61,6 +62,13 @@ pub(super) struct Probes {
     pub(super) list: Uri,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ProbeKind {
+    Get,
+    List,
+    DryRun,
+}
+
 pub(super) struct Transport {
     new_pool: Box<dyn Fn() -> Pool + Send + Sync>,
     probes: Probes,
@@ -78,10 +86,10 @@ struct State {
     responses: u64,
     /// A second try has failed since the last response.
     is_unreachable: bool,
-    /// At most four begin in each attempt timeout, and each lasts for at most eight.
+    /// A few begin in each attempt timeout, and each lasts for at most eight.
     second_tries: JoinSet<()>,
-    /// The newest with each of the two probes: when it began and, once it has ended, whether it has had a response.
-    newest: [Option<(Instant, watch::Sender<Option<bool>>)>; 2],
+    /// The newest with each kind of probe: when it began and, once it has ended, whether it has had a response.
+    newest: [Option<(Instant, watch::Sender<Option<bool>>)>; 3],
 }
 
 impl State {
@@ -102,7 +110,7 @@ impl Transport {
             responses: 0,
             is_unreachable: false,
             second_tries: JoinSet::new(),
-            newest: [None, None],
+            newest: [None, None, None],
         };
         let (gets, lists, writes) = Default::default();
         let (new_pool, state) = (Box::new(new_pool), Mutex::new(state));
@@ -120,9 +128,11 @@ impl Transport {
             request.uri().query().is_some_and(|it| it.contains("Selector=") && !it.contains("resourceVersion="));
         let of_reads = if is_list { &self.lists } else { &self.gets };
         let patience = if request.method() == Method::GET { of_reads } else { &self.writes };
-        let (headers, pool) = (request.headers().clone(), Arc::clone(&self.state().pool));
+        let (head, body) = request.into_parts();
+        let (body, pool) = (body.collect_bytes().await?, Arc::clone(&self.state().pool));
+        let request = Request::from_parts(head.clone(), Body::from(body.clone()));
         let response = patience.wait(self.attempt_timeout.get(), pool(request), || {
-            let mut result = self.begin_second_try(&headers, is_list);
+            let mut result = self.begin_second_try(self.probe(&head, &body, is_list));
             async move { result.wait_for(Option::is_some).await.is_ok_and(|result| *result == Some(true)) }
         });
         let response = response.await.map_err(GivenUp)??;
@@ -130,11 +140,33 @@ impl Transport {
         Ok(response)
     }
 
-    /// Joins a second try that has just begun, if there is one. `headers` has the credentials.
-    fn begin_second_try(self: &Arc<Self>, headers: &HeaderMap, is_list: bool) -> watch::Receiver<Option<bool>> {
+    /// A harmless request that waits for the same things as the overdue one. A dry run passes
+    /// the admission webhooks, so it does not overtake a write that waits for them.
+    fn probe(&self, overdue: &Parts, body: &Bytes, is_list: bool) -> (ProbeKind, Request<Body>) {
+        let mut head = overdue.clone();
+        let separator = if head.uri.query().is_some() { '&' } else { '?' };
+        if matches!(head.method, Method::PUT | Method::POST)
+            && let Ok(uri) = format!("{}{separator}dryRun=All", head.uri).parse()
+        {
+            head.uri = uri;
+            return (ProbeKind::DryRun, Request::from_parts(head, Body::from(body.clone())));
+        }
+        (head.method, head.uri) = (Method::GET, if is_list { &self.probes.list } else { &self.probes.get }.clone());
+        head.headers.remove(ACCEPT);
+        head.headers.remove(CONTENT_TYPE);
+        (if is_list { ProbeKind::List } else { ProbeKind::Get }, Request::from_parts(head, Body::empty()))
+    }
+
+    /// Joins a second try of the same kind that has just begun, if there is one.
+    fn begin_second_try(
+        self: &Arc<Self>,
+        (kind, request): (ProbeKind, Request<Body>),
+    ) -> watch::Receiver<Option<bool>> {
         let (mut state, now, attempt_timeout) = (self.state(), clock::now().boot, self.attempt_timeout.get());
-        if let Some((began, result)) = &state.newest[usize::from(is_list)]
-            && now.since(*began) < attempt_timeout / 2
+        // No renewal waits for a list, so a silent server gets few connections for lists.
+        let shared_for = if kind == ProbeKind::List { response_limit(attempt_timeout) } else { attempt_timeout / 2 };
+        if let Some((began, result)) = &state.newest[kind as usize]
+            && now.since(*began) < shared_for
             && result.borrow().is_none()
         {
             return result.subscribe();
@@ -142,13 +174,8 @@ impl Transport {
         while let Some(ended) = state.second_tries.try_join_next() {
             ended.expect("a second try neither panics nor is aborted");
         }
-        let mut request = Request::new(Body::empty());
-        let probe = if is_list { &self.probes.list } else { &self.probes.get };
-        (*request.uri_mut(), *request.headers_mut()) = (probe.clone(), headers.clone());
-        request.headers_mut().remove(ACCEPT);
-        request.headers_mut().remove(CONTENT_TYPE);
         let (result, receiver) = watch::channel(None);
-        state.newest[usize::from(is_list)] = Some((now, result.clone()));
+        state.newest[kind as usize] = Some((now, result.clone()));
         let (transport, responses_before) = (Arc::downgrade(self), state.responses);
         let second_try = SecondTry { transport, pool: (self.new_pool)(), responses_before, result };
         state.second_tries.spawn(second_try.run(request, response_limit(attempt_timeout).saturating_mul(2)));

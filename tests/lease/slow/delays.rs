@@ -67,14 +67,23 @@ fn a_frozen_server_is_left_when_a_new_connection_responds() -> Result<()> {
     election.sidecar("web-0")?.wait_for_log("no answer within 3s").map(drop)
 }
 
+/// How long the server waits for its watch cache, and for a webhook.
+#[derive(Clone, Copy)]
+struct Waits {
+    list: Duration,
+    update: Duration,
+}
+
 /// Passes a request on. Watches report nothing, and consistent lists wait. A real watch cache serves such lists only with
 /// a newer etcd than most systems have.
-async fn lag(admin: ApiClient, list_wait: Duration, request: Request<Incoming>) -> Result<Response<Full<Bytes>>> {
+async fn lag(admin: ApiClient, waits: Waits, request: Request<Incoming>) -> Result<Response<Full<Bytes>>> {
     let (method, target) = (request.method().clone(), request.uri().to_string());
     if target.contains("watch=true") {
         pending::<()>().await;
     } else if target.contains("Selector=") && !target.contains("resourceVersion=") {
-        tokio::time::sleep(list_wait).await;
+        tokio::time::sleep(waits.list).await;
+    } else if method == hyper::Method::PUT {
+        tokio::time::sleep(waits.update).await;
     }
     let body = String::from_utf8(request.collect().await?.to_bytes().into())?;
     let answer = spawn_blocking(move || admin.request(method, &target, Content::Json, body)).await??;
@@ -83,7 +92,7 @@ async fn lag(admin: ApiClient, list_wait: Duration, request: Request<Incoming>) 
 
 /// Runs `test` with the flags for a server whose cache lags.
 #[tokio::main(flavor = "current_thread")]
-async fn with_lag(election: &Election, list_wait: Duration, test: fn(&[&str]) -> Result<()>) -> Result<()> {
+async fn with_lag(election: &Election, waits: Waits, test: fn(&[&str]) -> Result<()>) -> Result<()> {
     let (listener, file) = (TcpListener::bind("127.0.0.1:0").await?, NamedTempFile::new()?);
     let kubeconfig = json!({
         "clusters": [{"name": "test", "cluster": {"server": format!("http://{}", listener.local_addr()?)}}],
@@ -101,7 +110,7 @@ async fn with_lag(election: &Election, list_wait: Duration, test: fn(&[&str]) ->
             accepted = listener.accept() => accepted?,
         };
         let admin = election.admin().clone();
-        let service = service_fn(move |request| lag(admin.clone(), list_wait, request));
+        let service = service_fn(move |request| lag(admin.clone(), waits, request));
         connections.spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
     }
 }
@@ -112,7 +121,7 @@ fn a_released_lease_is_claimed_although_no_list_ends() -> Result<()> {
     election.join("web-0", &[])?;
     election.sidecar("web-0")?.wait_until_leading()?;
     election.sidecar("web-0")?.signal(nix::sys::signal::Signal::SIGTERM)?;
-    with_lag(&election, Duration::MAX, |flags| {
+    with_lag(&election, Waits { list: Duration::MAX, update: Duration::ZERO }, |flags| {
         Sidecar::start_leader(&SidecarOptions::new(PROGRAM, "web-1", &[]).with(flags).with(&["--pod-label", "off"]))
             .map(drop)
     })
@@ -120,7 +129,7 @@ fn a_released_lease_is_claimed_although_no_list_ends() -> Result<()> {
 
 #[test]
 fn a_new_job_and_a_semaphore_wait_for_their_lists() -> Result<()> {
-    with_lag(&Election::shared(&[])?, DELAY, |flags| {
+    with_lag(&Election::shared(&[])?, Waits { list: DELAY, update: Duration::ZERO }, |flags| {
         for command in ["once report --every 1h", "lock migration --of 2 --wait 60s"] {
             let mut program = Command::new(PROGRAM);
             let output = program
@@ -130,6 +139,16 @@ fn a_new_job_and_a_semaphore_wait_for_their_lists() -> Result<()> {
                 .output()?;
             ensure!(output.status.success() && output.stdout == b"ran\n", "{command}: {output:?}");
         }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_write_that_waits_for_a_webhook_is_not_given_up() -> Result<()> {
+    with_lag(&Election::shared(&[])?, Waits { list: Duration::ZERO, update: DELAY }, |flags| {
+        let options = SidecarOptions::new(PROGRAM, "web-0", &[]).with(flags).with(&["--pod-label", "off"]);
+        let (sidecar, _) = Sidecar::start_leader(&options)?;
+        ensure!(!sidecar.log().concat().contains("no answer within"), "{}", sidecar.log_tail());
         Ok(())
     })
 }
