@@ -5,17 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
-use crate::jobs::{JobError, WaitingClients};
+use crate::jobs::{ANSWER_TIMEOUT, JobError, WaitingClients};
 use crate::once::{JOBS_MAX, JobName, RunId};
 use crate::stores::contract::StoreError;
 
-/// `bellwether once` waits 4 s for a sidecar, and the libraries wait 5 s.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(3500);
 /// Each job can have a run that is renewed, and a start that watches it.
 const TASKS_MAX: usize = 2 * JOBS_MAX;
 
@@ -73,6 +70,7 @@ impl JobRequests {
 
 /// Limits the wait of one HTTP request.
 pub(super) async fn in_time<T>(result: impl Future<Output = Result<T, JobError>>) -> Result<T, JobError> {
-    let late = |_elapsed| StoreError::Unavailable(format!("there was no answer within {ANSWER_TIMEOUT:?}"));
+    let late =
+        |_elapsed| StoreError::Unavailable(format!("the sidecar's store gave no answer within {ANSWER_TIMEOUT:?}"));
     tokio::time::timeout(ANSWER_TIMEOUT, result).await.map_err(late)?
 }

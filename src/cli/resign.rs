@@ -29,7 +29,7 @@ Examples:
 flags! {
     pub struct ResignFlags {
         /// The identity of the replica that should lead next. The leader first checks that this replica can lead, which
-        /// may add 2s to --timeout, and refuses to step down otherwise. If the replica does not take over within a
+        /// may add 20s to --timeout, and refuses to step down otherwise. If the replica does not take over within a
         /// second (with --lock queue, within its lease TTL), any other replica may
         to: Flag<String> = Takes::name("IDENTITY", check_identity).for_one_call(),
         /// How long the former leader leaves the leader lock to other replicas, at most 1h. If no other replica takes

@@ -3,7 +3,14 @@
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tracing::warn;
 
+use crate::once::JobName;
+
+/// How long a client waits for one response. `bellwether once` gives a sidecar 4 s, and the libraries give it 5 s.
+pub const ANSWER_TIMEOUT: Duration = Duration::from_millis(3500);
+/// One call to the store must fit into that time, with some room.
+const CALL_TIME_MAX: Duration = Duration::from_millis(3300);
 /// `bellwether once` and the libraries repeat a request within a second.
 const RETURN_TIME: Duration = Duration::from_millis(1500);
 
@@ -20,7 +27,12 @@ impl WaitingClients {
         Waiting(self)
     }
 
-    pub(super) async fn has_any_soon(&self) -> bool {
+    /// Whether a client would learn of a run that begins now, after a read that has taken this long.
+    pub(super) async fn can_learn_of_run(&self, job: &JobName, read_time: Duration) -> bool {
+        if read_time > CALL_TIME_MAX {
+            warn!(%job, "no run begins through this sidecar while a read of its store takes more than {CALL_TIME_MAX:?}");
+            return false;
+        }
         tokio::time::timeout(RETURN_TIME, self.0.subscribe().wait_for(|count| *count > 0)).await.is_ok()
     }
 }

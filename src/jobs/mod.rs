@@ -14,7 +14,7 @@ use tracing::warn;
 pub(crate) use self::answer::{ASK_AGAIN, STILL_RUNNING};
 pub use self::answer::{AnswerJson, RunJson};
 use self::answer::{report_text, warning_text};
-pub use self::clients::WaitingClients;
+pub use self::clients::{ANSWER_TIMEOUT, WaitingClients};
 use crate::clock;
 use crate::election::{Holder, RecordSpec};
 use crate::ids::Identity;
@@ -239,10 +239,13 @@ impl Jobs {
         clients: Option<&WaitingClients>,
     ) -> Result<Result<Option<Box<once::JobAnswer>>, JobObstacle>, JobError> {
         let mut step = request.first_step(&mut self.memory(), clock::now());
+        let mut read_time = Duration::ZERO;
         loop {
             step = match step {
                 JobStep::Read => {
+                    let sent = clock::now().boot;
                     let Lookup { server, stored } = self.timed(job, &self.read_time, self.records.read(job)).await?;
+                    read_time = clock::now().boot.since(sent);
                     let parse = |Stored { version, content }: Stored<Vec<u8>>| {
                         read_record(&content).map(|content| Stored { version, content })
                     };
@@ -256,10 +259,10 @@ impl Jobs {
                 JobStep::Write(write) => {
                     let JobWrite { unchanged, record, begins_run } = *write;
                     if let Some(clients) = clients.filter(|_| begins_run)
-                        && !clients.has_any_soon().await
+                        && !clients.can_learn_of_run(job, read_time).await
                     {
                         request.on_failure(&mut self.memory(), false);
-                        return Ok(Err(JobObstacle::MayNotBegin));
+                        return Err(JobError::MayNotBegin("its store is too slow".into()));
                     }
                     let purpose = if begins_run { self.claim } else { WritePurpose::Update };
                     let write =

@@ -33,7 +33,8 @@ pub struct NamedLockFlags {
 flags! {
     pub struct TakeFlags {
         /// How long to wait for the named lock; 0s gives up if the lock is held. After a holder crashes or PostgreSQL
-        /// restarts, finding out whether the lock is free can take one lease TTL longer [default: no limit]
+        /// restarts, finding out whether the lock is free can take one lease TTL longer, and with a slow store up to a
+        /// minute [default: no limit]
         wait: Flag<Duration> = Takes::duration(),
         /// Stop the command after it has run this long, and exit with 124. Time spent waiting for the lock does not
         /// count [default: no limit]

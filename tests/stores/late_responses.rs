@@ -80,10 +80,10 @@ fn lasts(leader: &Sidecar) -> Result<()> {
 mod slow {
     use super::*;
 
-    /// The delay is above the attempt timeout, and the lease leaves room for a busy machine.
+    /// A renewal in etcd and each start take several attempt timeouts. The lease leaves room for a busy machine.
     async fn check(lock: Lock) -> Result<()> {
         let store = LockStore::start(lock, EtcdOptions::fast()).await?;
-        let trial = Trial { store: &store, delay: Duration::from_millis(3100), lease_ttl: "45s", seconds: "0" };
+        let trial = Trial { store: &store, delay: Duration::from_millis(2600), lease_ttl: "45s", seconds: "0" };
         let failures = trial.failures()?;
         ensure!(failures.is_empty(), "{}", failures.join("\n"));
         Ok(())
@@ -106,18 +106,23 @@ mod slow {
     }
 
     #[tokio::test]
-    async fn a_request_whose_client_has_given_up_begins_no_run() -> Result<()> {
+    async fn no_run_begins_whose_client_would_not_learn_of_it() -> Result<()> {
         let store = LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
         let (flags, proxy) = store.behind_proxy()?;
         let flags: Vec<_> = flags.iter().map(String::as_str).collect();
         let (sidecar, _) = Sidecar::start_leader(&SidecarOptions::new(PROGRAM, "one", &[]).with(&flags))?;
         let post = |path: &str| anyhow::Ok(sidecar.request("POST", path, &[("content-length", "0")])?.status);
         let run = "11111111-1111-4111-8111-111111111111";
-        proxy.set(Direction::ToClient, Flow::Silent);
-        assert_eq!(post(&format!("/once/job?every=1h&run={run}"))?, 503);
-        proxy.heal();
-        // This request waits for the end of the first one, because it has the same id.
-        WAIT.until("the end of the request", || Ok(post(&format!("/once/job/end?run={run}"))? != 503))?;
+        // With the first delay, the client leaves before the write. With the second, no repeated request could succeed.
+        for (millis, requests) in [(2000, 1), (3700, 4)] {
+            proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(millis)));
+            for _ in 0..requests {
+                assert_eq!(post(&format!("/once/job?every=1h&run={run}"))?, 503);
+            }
+            proxy.heal();
+            // This request waits for the end of the earlier ones, because it has the same id.
+            WAIT.until("the end of the request", || Ok(post(&format!("/once/job/end?run={run}"))? != 503))?;
+        }
         assert_eq!(post("/once/job?every=1h")?, 200);
         Ok(())
     }

@@ -141,8 +141,6 @@ struct Taking {
     unknown_since: Option<Instant>,
     /// Since when each reply has been a grant that is too short.
     short_since: Option<Instant>,
-    /// The last request was too short for a slow store.
-    awaits_store: bool,
     has_told_wait: bool,
 }
 
@@ -155,7 +153,6 @@ impl LockCommand {
             settled_by: None,
             unknown_since: None,
             short_since: None,
-            awaits_store: false,
             has_told_wait: false,
         });
         let mut command =
@@ -167,7 +164,7 @@ impl LockCommand {
     fn on_reply_to_take(&mut self, now: ClockReading, sent: ClockReading, mut taking: Taking, reply: CommandReply) {
         let is_over = taking.deadline.is_some_and(|at| now.boot >= at);
         let has_patience = taking.deadline.is_some_and(|at| now.boot < at.after(SLOW_STORE_MAX));
-        taking.awaits_store =
+        let awaits_store =
             has_patience && matches!(&reply, CommandReply::Unknown(why, _) if why.contains(STORE_IS_SLOW));
         let short_since = taking.short_since.take().unwrap_or(now.boot);
         let (why, ends_in) = match reply {
@@ -202,13 +199,15 @@ impl LockCommand {
         if let Some(time) = ends_in.filter(|_| is_over) {
             taking.settled_by.get_or_insert(now.boot.after(time + REPLY_TIMEOUT));
         }
-        if is_over && !taking.awaits_store && taking.settled_by.is_none_or(|at| now.boot >= at) {
+        if is_over && !awaits_store && taking.settled_by.is_none_or(|at| now.boot >= at) {
             return self.release(now, CommandResult::Unknown(why));
         }
         let unknown_for = now.boot.since(*taking.unknown_since.get_or_insert(sent.boot));
+        // A slow start that succeeds is not worth a mail from cron.
+        let warn_after = if why.contains(STORE_IS_SLOW) { SLOW_STORE_MAX / 2 } else { WARN_AFTER };
         if ends_in.is_some() {
             self.tell_wait(&mut taking, why);
-        } else if unknown_for >= WARN_AFTER && self.is_news(now.boot, &why) {
+        } else if unknown_for >= warn_after && self.is_news(now.boot, &why) {
             self.warned = Some((now.boot, why.clone()));
             self.actions.push_back(CommandAction::Tell(CommandNotice::Trouble(why)));
         }
@@ -271,8 +270,8 @@ impl CommandMachine for LockCommand {
         }
         self.request = RequestState::Sent(now);
         self.actions.push_back(CommandAction::Ask(match self.phase {
-            Phase::Taking(Taking { deadline, awaits_store, .. }) => {
-                let wait = deadline.filter(|_| !awaits_store).map_or(WAIT_MAX, |at| at.since(now.boot).min(WAIT_MAX));
+            Phase::Taking(Taking { deadline, .. }) => {
+                let wait = deadline.map_or(WAIT_MAX, |at| at.since(now.boot).min(WAIT_MAX));
                 RequestKind::Take { of: self.of, wait, valid_for: VALID_FOR }
             }
             Phase::Running(Running { token, .. }) => RequestKind::Keep { token, valid_for: VALID_FOR },

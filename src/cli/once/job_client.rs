@@ -12,7 +12,7 @@ use crate::cli::sidecar_client::{
 };
 use crate::ids::Identity;
 use crate::input::HumanDuration;
-use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, Jobs, STILL_RUNNING};
+use crate::jobs::{ANSWER_TIMEOUT, ASK_AGAIN, AnswerJson, JobError, Jobs, STILL_RUNNING};
 use crate::once::{Ending, JobName, KeepAlive, RunGrant, StartDecision, StartReply, StartRequest};
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, OnceConfig, Target};
@@ -151,7 +151,13 @@ impl JobClient {
                 Ok(())
             }
             JobBackend::Store(jobs) => {
-                jobs.end(&self.job, run, taken_by.as_ref(), ending).await.map(drop).map_err(|it| it.to_string())
+                // Whoever has interrupted a command before its start must not wait for a store that is away.
+                let limit = if taken_by.is_none() { ANSWER_TIMEOUT } else { Duration::MAX };
+                let ended = tokio::time::timeout(limit, jobs.end(&self.job, run, taken_by.as_ref(), ending)).await;
+                ended
+                    .map_err(|_elapsed| format!("there was no answer within {limit:?}"))?
+                    .map(drop)
+                    .map_err(|it| it.to_string())
             }
         }
     }

@@ -15,6 +15,7 @@ use crate::time::{ClockReading, Instant};
 
 /// An owner keeps its place for so long after a request. A free lock may wait for it, so this is less than the line's patience.
 const AWAY_MAX: Duration = Duration::from_millis(500);
+const PROBABLY_HELD: &str = "another process has held the lock, and the store is too slow to say whether it still does";
 
 impl Name {
     pub(in crate::locks) fn on_request(
@@ -148,8 +149,16 @@ impl Name {
     /// Far from the store, one request is too short to remove dead waiters. An owner that took that for a held lock would give
     /// up, and so would each later one.
     fn late_reply(&self, cx: &Context, waiter: &Waiter) -> Reply {
+        let is_full = self.foreign(waiter.of).count() == usize::from(waiter.of) && cx.failure.is_none();
         let line = self.line.as_ref().filter(|line| cx.failure.is_none() && line.has_held_up(waiter.arrived));
-        let Some(line) = line else { return Reply::Unknown(cx.why_no_answer()) };
+        let Some(line) = line else {
+            // `bellwether lock` would go on waiting for a store that is merely slow, and so for this holder.
+            return Reply::Unknown(if is_full {
+                UnknownReason::Store(PROBABLY_HELD.into())
+            } else {
+                cx.why_no_answer()
+            });
+        };
         line.live_rival(1, waiter.deadline)
             .map_or(Reply::Unknown(UnknownReason::SilentWaiter(REPLY_TIMEOUT)), Reply::Held)
     }

@@ -20,6 +20,7 @@ use crate::time::{ClockReading, Instant, Until, WallTime};
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// The longest outage after which a run is taken over. cron sends its mail only when the process has ended.
 const OUTAGE_MAX: Duration = Duration::from_hours(1);
+const TOO_SLOW: &str = "each response of the store has come too late; raise --lease-ttl";
 /// The terminal has gone. The core depends on no library for signals.
 const SIGHUP: i32 = 1;
 /// Ctrl-C.
@@ -177,8 +178,14 @@ impl Runner {
         let until = self.until(sent, grant.slot);
         let is_short = until.remaining(now) < now.boot.since(sent.boot);
         if until.passed(now) || (is_short && !asking.is_renewing) {
+            let since = asking.unknown_since.filter(|_| asking.is_renewing).unwrap_or(sent.boot);
+            if asking.is_renewing && now.boot.since(since) >= self.limits.wait {
+                self.ask.taken_by = Some(grant.by);
+                // Further renewals would only keep other machines from taking over.
+                return self.end(now, Ending::Stopped, Some(OnceResult::Unknown(TOO_SLOW.into())));
+            }
             // The reply took so long that the command might be stopped at once. Another request renews the run.
-            self.phase = RunnerPhase::Asking(Asking { unknown_since: None, is_renewing: true, ..asking });
+            self.phase = RunnerPhase::Asking(Asking { unknown_since: Some(since), is_renewing: true, ..asking });
             self.request = RequestState::Due(now.boot);
             return;
         }

@@ -17,8 +17,8 @@ fn two_renewals_differ_by_a_second_however_soon_they_come() {
         assert!(last.is_none_or(|last| renewed - last >= 1_000_000_000), "{renewed} after {last:?}");
         last = Some(renewed);
         // The renewal is lost, and the candidate tries again.
-        let lost = stage.take();
-        stage.give_up(&lost);
+        let request = stage.take();
+        stage.give_up(&request);
         stage.pass(Duration::from_millis(500));
     }
 }

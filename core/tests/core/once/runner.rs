@@ -342,3 +342,13 @@ fn with_each_lease_a_renewal_that_takes_a_whole_attempt_is_in_time() {
         assert!(renewal.after(timings.attempt_timeout()) < until.boot(), "{lease:?}");
     }
 }
+
+#[test]
+fn a_run_whose_renewals_all_come_too_late_is_given_up_after_the_wait() {
+    let mut runner = runner(true);
+    for (millis, next) in [(30_000, ASK), (50_000, ASK), (70_000, end(Ending::Stopped))] {
+        runner.handle_reply(at(millis), RunnerReply::Start(yours()));
+        runner.handle_timeout(at(millis));
+        assert_eq!(acts(&mut runner), [next]);
+    }
+}

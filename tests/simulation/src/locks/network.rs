@@ -76,7 +76,7 @@ impl World<'_> {
                 // Nothing overtakes this response, so the adapter waits for it.
                 4 => {
                     (sent.way_back, timeout) =
-                        (Some(response_limit(short)), self.now + response_limit(timeout - self.now))
+                        (Some(response_limit(short)), self.now + response_limit(timeout - self.now));
                 }
                 5 => timeout = self.now + self.latency(),
                 frozen => {
