@@ -70,7 +70,9 @@ impl JobRequests {
 
 /// Limits the wait of one HTTP request.
 pub(super) async fn in_time<T>(result: impl Future<Output = Result<T, JobError>>) -> Result<T, JobError> {
-    let late =
-        |_elapsed| StoreError::Unavailable(format!("the sidecar's store gave no answer within {ANSWER_TIMEOUT:?}"));
-    tokio::time::timeout(ANSWER_TIMEOUT, result).await.map_err(late)?
+    tokio::time::timeout(ANSWER_TIMEOUT, result).await.map_err(|_elapsed| late())?
+}
+
+pub(super) fn late() -> JobError {
+    StoreError::Unavailable(format!("the sidecar's store gave no answer within {ANSWER_TIMEOUT:?}")).into()
 }

@@ -1,5 +1,6 @@
 //! The clients that wait to learn whether one start may begin. A run that began for nobody would be lost.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -9,6 +10,8 @@ use crate::once::JobName;
 
 /// How long a client waits for one response. `bellwether once` gives a sidecar 4 s, and the libraries give it 5 s.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_millis(3500);
+/// How a response without a result ends if the run is being taken for its client.
+pub const CLAIM_IS_SENT: &str = ", but the run may have been taken for this start";
 /// One call to the store must fit into that time, with some room.
 const CALL_TIME_MAX: Duration = Duration::from_millis(3300);
 /// `bellwether once` and the libraries repeat a request within a second.
@@ -16,14 +19,17 @@ const RETURN_TIME: Duration = Duration::from_millis(1500);
 
 /// Counts them.
 #[derive(Debug, Default)]
-pub struct WaitingClients(watch::Sender<usize>);
+pub struct WaitingClients {
+    count: watch::Sender<usize>,
+    is_claimed_for: AtomicBool,
+}
 
 struct Waiting<'a>(&'a WaitingClients);
 
 impl WaitingClients {
     /// One more client waits, until the result is dropped.
     pub fn join(&self) -> impl Sized + '_ {
-        self.0.send_modify(|count| *count += 1);
+        self.count.send_modify(|count| *count += 1);
         Waiting(self)
     }
 
@@ -33,12 +39,20 @@ impl WaitingClients {
             warn!(%job, "no run begins through this sidecar while a read of its store takes more than {CALL_TIME_MAX:?}");
             return false;
         }
-        tokio::time::timeout(RETURN_TIME, self.0.subscribe().wait_for(|count| *count > 0)).await.is_ok()
+        let has_client =
+            tokio::time::timeout(RETURN_TIME, self.count.subscribe().wait_for(|count| *count > 0)).await.is_ok();
+        self.is_claimed_for.fetch_or(has_client, Ordering::Relaxed);
+        has_client
+    }
+
+    /// Whether the run may have been taken for these clients, who must then not give up.
+    pub fn is_claimed_for(&self) -> bool {
+        self.is_claimed_for.load(Ordering::Relaxed)
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.0.send_modify(|count| *count -= 1);
+        self.0.count.send_modify(|count| *count -= 1);
     }
 }

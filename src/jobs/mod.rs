@@ -14,7 +14,7 @@ use tracing::warn;
 pub(crate) use self::answer::{ASK_AGAIN, STILL_RUNNING};
 pub use self::answer::{AnswerJson, RunJson};
 use self::answer::{report_text, warning_text};
-pub use self::clients::{ANSWER_TIMEOUT, WaitingClients};
+pub use self::clients::{ANSWER_TIMEOUT, CLAIM_IS_SENT, WaitingClients};
 use crate::clock;
 use crate::election::{Holder, RecordSpec};
 use crate::ids::Identity;

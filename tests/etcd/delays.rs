@@ -84,8 +84,9 @@ mod slow {
     async fn a_second_cluster_is_noticed_although_it_is_slow() -> Result<()> {
         let (near, far) = (server().await?, server().await?);
         let (_proxy, url) = delayed(&far, 0, Duration::from_millis(1400))?;
-        let mut once = Program::new(vec![near.endpoint(), url]).start("once", &["job", "--every=1h", "--", "true"])?;
-        assert_eq!(once.wait_exit()?.code(), Some(2));
+        let mut once = Program::new(vec![near.endpoint(), url])
+            .start("once", &["job", "--every=1h", "--wait=0s", "--", "true"])?;
+        assert_eq!(once.wait_exit()?.code(), Some(75));
         Ok(())
     }
 

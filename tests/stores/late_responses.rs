@@ -123,7 +123,12 @@ mod slow {
             // This request waits for the end of the earlier ones, because it has the same id.
             WAIT.until("the end of the request", || Ok(post(&format!("/once/job/end?run={run}"))? != 503))?;
         }
-        assert_eq!(post("/once/job?every=1h")?, 200);
+        assert_eq!(post(&format!("/once/job?every=1h&run={}", run.replace('1', "2")))?, 200);
+
+        // The claim is sent after one read, and confirmed only after the end of `--wait`.
+        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1800)));
+        let trial = Trial { store: &store, delay: Duration::ZERO, lease_ttl: "15s", seconds: "0" };
+        trial.runs(&["once", "job", "--every=1h", "--again", "--wait=0s"], &[&format!("--api={}", sidecar.http())])?;
         Ok(())
     }
 

@@ -12,11 +12,12 @@ use crate::cli::sidecar_client::{
 };
 use crate::ids::Identity;
 use crate::input::HumanDuration;
-use crate::jobs::{ANSWER_TIMEOUT, ASK_AGAIN, AnswerJson, JobError, Jobs, STILL_RUNNING};
+use crate::jobs::{ANSWER_TIMEOUT, ASK_AGAIN, AnswerJson, CLAIM_IS_SENT, JobError, Jobs, STILL_RUNNING};
 use crate::once::{Ending, JobName, KeepAlive, RunGrant, StartDecision, StartReply, StartRequest};
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, OnceConfig, Target};
 use crate::timestamps::{millis, parse_time, timestamp};
+use crate::timings::LEASE_TTL_DEFAULT;
 
 /// The time between two requests when the answer does not say how long to wait.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -256,7 +257,9 @@ fn failed(fault: AskFault) -> JobReply {
 }
 
 fn unknown(why: String) -> JobReply {
-    (StartReply::Unknown { ask_again_in: RETRY_INTERVAL, why, watched_ttl: None }, None)
+    // To give up at the end of `--wait` would lose that run.
+    let watched_ttl = why.contains(CLAIM_IS_SENT).then_some(LEASE_TTL_DEFAULT);
+    (StartReply::Unknown { ask_again_in: RETRY_INTERVAL, why, watched_ttl }, None)
 }
 
 fn refused(why: String) -> JobReply {

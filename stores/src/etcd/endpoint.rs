@@ -26,6 +26,8 @@ pub(super) struct Endpoint {
     login: Option<Arc<Login>>,
     second_tries: Arc<SecondTries>,
     was_asked_for_version: AtomicBool,
+    /// It has not responded in the last comparison of the endpoints.
+    pub(super) seemed_down: AtomicBool,
 }
 
 impl Endpoint {
@@ -36,6 +38,7 @@ impl Endpoint {
             login,
             second_tries: Arc::new(SecondTries::new(channel, all)),
             was_asked_for_version: AtomicBool::new(false),
+            seemed_down: AtomicBool::new(false),
         }
     }
 

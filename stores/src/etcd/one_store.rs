@@ -3,6 +3,8 @@
 //! Ids prove nothing: all etcds with default flags have the same ones. So a new key, the mark, is written through one
 //! endpoint and read from the others. The reads are linearizable, so a member that lags cannot miss it.
 
+use std::sync::atomic::Ordering;
+
 use bellwether_core::response_time::response_limit;
 use etcd_client::PutOptions;
 use futures_util::StreamExt as _;
@@ -72,11 +74,12 @@ async fn has_key(endpoint: &Endpoint, key: &str) -> Result<bool, CallError> {
         session.client().await?.get(key, None).await.map_err(|error| from_client_error(&error))
     };
     let found = match endpoint.call(ATTEMPT_TIMEOUT, read).await {
-        // A faster endpoint has overtaken this one, but cannot answer for it.
-        Err(error) if error.kind == CallErrorKind::Timeout => {
-            endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await?
+        // A faster endpoint has overtaken this one, but cannot answer for it. One that is down delays only one start.
+        Err(error) if error.kind == CallErrorKind::Timeout && !endpoint.seemed_down.load(Ordering::Relaxed) => {
+            endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await
         }
-        found => found?,
+        found => found,
     };
-    Ok(!found.kvs().is_empty())
+    endpoint.seemed_down.store(found.is_err(), Ordering::Relaxed);
+    Ok(!found?.kvs().is_empty())
 }

@@ -148,7 +148,8 @@ fn a_write_that_waits_for_a_webhook_is_not_given_up() -> Result<()> {
     with_lag(&Election::shared(&[])?, Waits { list: Duration::ZERO, update: DELAY }, |flags| {
         let options = SidecarOptions::new(PROGRAM, "web-0", &[]).with(flags).with(&["--pod-label", "off"]);
         let (sidecar, _) = Sidecar::start_leader(&options)?;
-        ensure!(!sidecar.log().concat().contains("no answer within"), "{}", sidecar.log_tail());
+        let is_given_up = |line: &String| line.contains("no answer within") && !line.contains("cannot be watched");
+        ensure!(!sidecar.log().iter().any(is_given_up), "{}", sidecar.log_tail());
         Ok(())
     })
 }

@@ -23,10 +23,13 @@ const LEASES: u32 = 4;
 
 /// The longest delay at which two round trips fit between the start of a renewal and the end of the right, and four
 /// into the whole right.
-fn longest_delay(timings: &Timings) -> Duration {
+fn longest_delay(timings: &Timings, shortest_lease: Duration) -> Duration {
+    // In PostgreSQL, a leader keeps to the shorter lease of its predecessor for a while.
+    let share = shortest_lease.div_duration_f64(timings.lease_ttl());
+    let right = (timings.right() + timings.stop_time()).mul_f64(share).saturating_sub(timings.stop_time());
     let left = timings.right() - timings.keepalive_interval();
     // The leader's clock may be fast.
-    left.saturating_sub(RENEWAL_SLACK).min(timings.right().saturating_sub(RENEWAL_SLACK) / 2).mul_f64(0.46)
+    left.saturating_sub(RENEWAL_SLACK).min(right.saturating_sub(RENEWAL_SLACK) / 2).mul_f64(0.46)
 }
 
 impl<S: Store> World<S> {
@@ -49,7 +52,8 @@ impl<S: Store> World<S> {
     }
 
     fn slow_down(&mut self, mut random: SeededRandom, usual_requests: u64) {
-        let most = self.nodes.iter().map(|node| longest_delay(&node.timings)).min().unwrap_or_default();
+        let shortest = self.nodes.iter().map(|node| node.timings.lease_ttl()).min().unwrap_or_default();
+        let most = self.nodes.iter().map(|node| longest_delay(&node.timings, shortest)).min().unwrap_or_default();
         let by = if random.coin() { most } else { random.between(most / 10, most) };
         self.run_for(random.between(Duration::ZERO, self.longest_lease()), |_| false);
         self.note(format!("each response is {by:?} late"));
@@ -57,8 +61,10 @@ impl<S: Store> World<S> {
         (0..self.nodes.len()).for_each(|node| S::strike_store(self, node, StoreFault::Late { by, lasts: FOR_GOOD }));
         self.watch_leader();
         // A leader may renew twice as often, and in PostgreSQL each standby then reads twice as often.
+        // An API server also ends watches at random times.
         let requests = self.watch_leader();
-        self.require(requests * 2 <= usual_requests * 5, format!("{requests} requests instead of {usual_requests}"));
+        let requests_max = usual_requests * 5 / 2 + 2 * self.nodes.len() as u64;
+        self.require(requests <= requests_max, format!("{requests} requests instead of {usual_requests}"));
 
         let (rest, are_killed) = (self.longest_lease(), random.coin());
         for node in 0..self.nodes.len() {
