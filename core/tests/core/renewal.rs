@@ -430,3 +430,17 @@ fn a_confirm_that_shows_another_holder_stands_the_leader_down() {
     assert_eq!(scene.named_leader(), Some(RIVAL));
     assert!(scene.etcd.has_lease(LeaseId(RIVAL_LEASE.0)));
 }
+
+#[test]
+fn a_standby_renews_less_often_than_a_leader_while_etcd_is_silent() {
+    let keep_alives = |mut scene: CandidateTest| {
+        scene.until_next_keep_alive();
+        scene.pass(R * 2);
+        scene.lose_all();
+        scene.pass(R * 2);
+        scene.count_pending(Operation::KeepAlive)
+    };
+    let of_standby = keep_alives(CandidateTest::with_endpoints(3).heir());
+    let of_leader = keep_alives(CandidateTest::with_endpoints(3).leader());
+    assert!(of_standby * 2 <= of_leader && of_leader > 0, "{of_standby} and {of_leader}");
+}
