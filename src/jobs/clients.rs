@@ -10,14 +10,14 @@ use crate::once::JobName;
 
 /// How long a client waits for one response. `bellwether once` gives a sidecar 4 s, and the libraries give it 5 s.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_millis(3500);
-/// How a response without a result ends if the run is being taken for its client.
-pub const CLAIM_IS_SENT: &str = ", but the run may have been taken for this start";
 /// One call to the store must fit into that time, with some room.
 const CALL_TIME_MAX: Duration = Duration::from_millis(3300);
 /// `bellwether once` and the libraries repeat a request within a second.
 const RETURN_TIME: Duration = Duration::from_millis(1500);
+/// How a response without a result ends if the run is being taken for its client.
+pub const CLAIM_IS_SENT: &str = ", but the run may have been taken for this start";
 
-/// Counts them.
+/// The clients of one start, and whether a claim was sent for them.
 #[derive(Debug, Default)]
 pub struct WaitingClients {
     count: watch::Sender<usize>,

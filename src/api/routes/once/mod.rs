@@ -72,10 +72,18 @@ pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
     };
     let job_answer = shared.job_requests.carry_out(Arc::clone(&start), calls).await;
     let job_answer = job_answer.map_err(|error| {
-        if error.is_final() { Refusal::new(StatusCode::FORBIDDEN, error.to_string()) } else if start.clients.is_claimed_for() && error == late() {
-tracing::warn!(%job, %error, "the store has not confirmed a run in time; it is lost unless its client gets a later response");
-not_known(&job, &format!("{error}{CLAIM_IS_SENT}"))
-} else { not_known(&job, &error) }
+        if error.is_final() {
+            Refusal::new(StatusCode::FORBIDDEN, error.to_string())
+        } else if start.clients.is_claimed_for() && error == late() {
+            tracing::warn!(
+                %job,
+                %error,
+                "the store has not confirmed a run in time; it is lost unless its client gets a later response"
+            );
+            not_known(&job, &format!("{error}{CLAIM_IS_SENT}"))
+        } else {
+            not_known(&job, &error)
+        }
     })?;
     shared.metrics.observe_job(&job, &job_answer.record, job_answer.record.trouble());
     match ask.keep_alive.filter(|_| job_answer.answer == StartDecision::Yours) {
