@@ -339,7 +339,7 @@ impl EtcdLock {
         }
     }
 
-    /// The stream of this attempt works. The next renewal uses it, after the usual interval.
+    /// The stream of this attempt works. The next renewal uses it.
     fn keep_stream(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
         let interval = self.renewal_interval();
         let next = attempt.sent.boot.after(interval);

@@ -107,7 +107,7 @@ impl EtcdClaims {
         let for_session = Arc::new(Pool::new(cluster));
         let for_names = match user {
             ClaimsUser::Sidecar => Arc::new(Pool::new(cluster)),
-            // One name cannot delay the session, and a second connection costs a handshake and an authentication.
+            // One name cannot delay the session, and a second connection costs a handshake.
             ClaimsUser::Command | ClaimsUser::Reader => Arc::clone(&for_session),
         };
         Self {
