@@ -74,6 +74,10 @@ paths:
         token). An owner's 200 is valid for `waited_ms` + `valid_for_ms` after the request was *sent*, so an owner may act on the result
         of a long poll. An owner's long poll also returns when another owner gains or loses leadership. A sidecar that has resumed its
         term after a restart refuses all owners until the responses from before the restart have expired.
+
+        **Time to finish.** In a planned stop (SIGTERM, `/resign` or a switchover) the response is 503 at once. If the acting owner sends
+        `stop_within` before its last response has expired, the 503 has the field `stopping_for_ms`, and the sidecar keeps the leader
+        lock for that long. Keep sending such requests until your work has stopped, and then send `DELETE /leader`.
       parameters: &leader_parameters
         - $ref: '#/components/parameters/Identity'
         - $ref: '#/components/parameters/ValidFor'
@@ -89,6 +93,14 @@ paths:
             type: string
             minLength: 1
             maxLength: 128
+        - name: stop_within
+          in: query
+          description: >-
+            With `owner`, how long a planned stop may wait for this owner's work, counted from the start of the stop: `0s` (the default)
+            to `1h`. The sidecar's `--drain-timeout` also limits the wait. Send this parameter only while your work runs.
+          schema:
+            type: string
+          example: 30s
       responses:
         '200':
           description: This replica leads for at least `valid_for_ms`.
@@ -1809,6 +1821,12 @@ components:
           type: integer
           minimum: 0
           description: How long the request of an owner has waited in the sidecar.
+        stopping_for_ms:
+          type: integer
+          minimum: 1
+          description: >-
+            In a 503 to a request with `stop_within`: you may finish your work until `waited_ms` + `stopping_for_ms` after you sent the
+            request. If this field is missing, the response gives you no more time.
     LeaderFields:
       type: object
       required:

@@ -58,6 +58,14 @@ impl ActingOwner {
         may_act
     }
 
+    /// In a planned stop, lets `asking` finish its work until `end`. Returns whether it may. After its answers have expired
+    /// it may not, because the release can be under way.
+    #[must_use]
+    pub fn prolong(&mut self, asking: &Owner, now: Instant, end: Instant) -> bool {
+        let still_acts = self.is(asking) && self.promised() > Some(now);
+        still_acts && (Protection::NoOwnerDrain.is_off() || self.grant(asking, now, end))
+    }
+
     /// `leaving` relies on none of its answers any more.
     pub fn give_back(&mut self, leaving: &Owner) {
         if self.is(leaving) {

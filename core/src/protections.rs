@@ -38,6 +38,12 @@ pub enum Protection {
     NoInheritedOwner,
     /// A request is given up at the attempt timeout.
     NoLateResponses,
+    /// In a planned stop, the guardian keeps the deadline that it had before.
+    NoRenewalInDrain,
+    /// In a planned stop, the guardian's deadline ignores the promise of a deputy.
+    NoPromiseInDrain,
+    /// A planned stop does not wait for an owner that has asked for time to stop.
+    NoOwnerDrain,
 
     /// Candidates claim in the order of their registration, whatever the revision of their pods.
     NoRevisionOrder,

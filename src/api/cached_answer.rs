@@ -26,6 +26,14 @@ const END: &[u8] = b"}\n";
 /// Room for the validity, and for the fields of an owner with a UUID. For a longer id the buffer grows.
 const ADDED_BYTES: usize = 96;
 
+/// What only the answer to an owner has.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OwnerFields<'a> {
+    pub(super) owner: &'a Owner,
+    pub(super) waited: Duration,
+    pub(super) stopping_for: Option<Duration>,
+}
+
 /// An answer without its status and its `valid_for_ms`.
 #[derive(Debug)]
 pub(super) struct CachedAnswer {
@@ -62,16 +70,19 @@ impl CachedAnswer {
         }
     }
 
-    /// The body of an answer that is valid for this long. An owner also learns how long it has waited.
-    pub(super) fn body(&self, valid_for: Duration, owner: Option<(&Owner, Duration)>) -> Body {
+    /// The body of an answer that is valid for this long.
+    pub(super) fn body(&self, valid_for: Duration, owner: Option<OwnerFields<'_>>) -> Body {
         let (before, after) = &self.body;
         let mut body = Vec::with_capacity(before.len() + after.len() + ADDED_BYTES);
         append(&mut body, before, millis(valid_for));
         body.extend_from_slice(after);
-        if let Some((owner, waited)) = owner {
+        if let Some(OwnerFields { owner, waited, stopping_for }) = owner {
             // A sidecar that ignores the parameter does not repeat it.
             append(&mut body, b",\"owner\":", owner.as_str());
             append(&mut body, b",\"waited_ms\":", millis(waited));
+            if let Some(time) = stopping_for {
+                append(&mut body, b",\"stopping_for_ms\":", millis(time));
+            }
         }
         body.extend_from_slice(END);
         Body::from(body)

@@ -5,19 +5,19 @@ use std::time::Duration;
 use axum::http::{Request, StatusCode, Uri};
 
 use super::listener::Peer;
-use super::query::{Pair, Parameters, bad_request, query_pairs, read_owner};
+use super::query::{Pair, Parameters, bad_request, query_pairs, read_duration, read_owner};
 use super::refusal::Refusal;
 use super::sender::check_sender;
 use super::shared::Shared;
 use crate::input::HumanDuration;
-use crate::locks::Owner;
+use crate::locks::{Owner, VALID_FOR_MAX};
 use crate::time::Instant;
 
 /// An owner keeps its right by asking again before its answer has expired. With shorter answers, any pause of the
 /// process would end its work.
 const ANSWER_VALIDITY_MIN: Duration = Duration::from_millis(100);
 
-const NAMES: [&str; 5] = ["owner", "identity", "valid_for", "wait", "seen"];
+const NAMES: [&str; 6] = ["owner", "identity", "valid_for", "wait", "seen", "stop_within"];
 
 const EXAMPLE: &str = "?owner=$(uuidgen)";
 
@@ -26,6 +26,8 @@ const EXAMPLE: &str = "?owner=$(uuidgen)";
 pub(super) struct OwnerRequest {
     pub(super) owner: Owner,
     pub(super) arrived: Instant,
+    /// How long its work may go on in a planned stop.
+    pub(super) stop_within: Duration,
 }
 
 impl OwnerRequest {
@@ -37,11 +39,18 @@ impl OwnerRequest {
         query: Vec<Pair<'_>>,
     ) -> Result<Option<Self>, Refusal> {
         if !query.iter().any(is_owner) {
+            if query.iter().any(|(name, _)| name == "stop_within") {
+                return Err(bad_request(format!(
+                    "stop_within: has no effect without an owner; add one, as in {EXAMPLE}"
+                )));
+            }
             return Ok(None);
         }
         // An owner keeps the other ones from working.
         check_sender(peer, request.uri(), request.headers(), shared.info.allow_remote_resign)?;
-        let owner = read_owner(&Parameters::of_pairs(query, &NAMES, EXAMPLE)?.each_once()?)?;
+        let query = Parameters::of_pairs(query, &NAMES, EXAMPLE)?.each_once()?;
+        let owner = read_owner(&query)?;
+        let stop_within = query.read("stop_within", |text| read_duration(text, Duration::ZERO..=VALID_FOR_MAX))?;
         let validity = shared.info.timings.answer_validity();
         if validity < ANSWER_VALIDITY_MIN {
             let (validity, min) = (HumanDuration(validity), HumanDuration(ANSWER_VALIDITY_MIN));
@@ -51,7 +60,8 @@ impl OwnerRequest {
             );
             return Err(Refusal::new(StatusCode::FORBIDDEN, error));
         }
-        Ok(Some(Self { owner, arrived: shared.now().boot }))
+        shared.report_first_owner();
+        Ok(Some(Self { owner, arrived: shared.now().boot, stop_within: stop_within.unwrap_or_default() }))
     }
 }
 

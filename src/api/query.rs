@@ -2,10 +2,13 @@
 
 use std::borrow::Cow;
 use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use axum::http::{StatusCode, Uri};
 
 use super::refusal::Refusal;
+use crate::input::{FaultPhrase, HumanDuration, parse_duration};
 use crate::locks::Owner;
 
 /// A name and its value.
@@ -86,6 +89,12 @@ pub(super) fn bad_request(error: String) -> Refusal {
 /// Text from a client, cut to 40 characters for an error message.
 pub(super) fn truncated(text: &str) -> String {
     text.chars().take(40).collect()
+}
+
+pub(super) fn read_duration(text: &str, allowed: RangeInclusive<Duration>) -> Result<Duration, FaultPhrase> {
+    Some(parse_duration(text)?).filter(|duration| allowed.contains(duration)).ok_or_else(|| {
+        format!("must be from {} to {}", HumanDuration(*allowed.start()), HumanDuration(*allowed.end())).into()
+    })
 }
 
 pub(super) fn read_switch(text: &str) -> Result<bool, &'static str> {

@@ -58,6 +58,7 @@ pub struct Shared {
     /// The time of the driver's last turn, in nanoseconds on the boot clock.
     heartbeat: AtomicU64,
     ready: AtomicBool,
+    has_reported_owner: AtomicBool,
     rollout_probe: RolloutProbe,
     nonce: ProcessNonce,
     /// Notifies when the version changes. It carries no value, so that no receiver uses an outdated one.
@@ -90,6 +91,7 @@ impl Shared {
             info,
             heartbeat: AtomicU64::new(clock().boot.nanos()),
             ready: AtomicBool::new(false),
+            has_reported_owner: AtomicBool::new(false),
             rollout_probe: RolloutProbe::default(),
             nonce: ProcessNonce::random(),
             changes: watch::Sender::new(()),
@@ -102,6 +104,13 @@ impl Shared {
             locks,
             reader,
         })
+    }
+
+    /// If the driver's queue is full, the next request tries again.
+    pub(super) fn report_first_owner(&self) {
+        if !self.has_reported_owner.load(Ordering::Relaxed) {
+            self.has_reported_owner.store(self.commands.try_send(Event::OwnerAsked).is_ok(), Ordering::Relaxed);
+        }
     }
 
     /// The promises of the answers given through the local API.

@@ -25,6 +25,10 @@ pub struct GuardFlags {
     #[arg(long)]
     pub may_leave_processes: bool,
 
+    /// As `--kill-mode mixed`.
+    #[arg(long)]
+    pub mixed: bool,
+
     /// The program and its arguments.
     #[arg(last = true, required = true)]
     pub command: Vec<OsString>,
@@ -35,7 +39,8 @@ pub fn guard(flags: &GuardFlags) -> Exit {
     if let Err(fault) = sabotage() {
         return fail(Exit::Configuration, fault);
     }
-    match work::guard(&flags.command, &flags.lock_descriptors, flags.standalone, flags.may_leave_processes) {
+    let kill_mode = if flags.mixed { work::KillMode::Mixed } else { work::KillMode::Group };
+    match work::guard(&flags.command, &flags.lock_descriptors, flags.standalone, flags.may_leave_processes, kill_mode) {
         Ok(()) => Exit::Done,
         Err(error @ work::GuardianError::NoSocket) => fail(Exit::Configuration, error),
         Err(error @ (work::GuardianError::System(_) | work::GuardianError::Order(_))) => fail(Exit::Internal, error),

@@ -80,7 +80,7 @@ fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration, t
             );
             print(&format!(
                 "{identity} stands down: it answers 503 from now on, and releases the lock when its earlier answers \
-                 have expired. It then lets other replicas go first for {}. {next}\n",
+                 have expired and its work has stopped. It then lets other replicas go first for {}. {next}\n",
                 HumanDuration(cooldown)
             ));
             Exit::Done

@@ -32,7 +32,7 @@ const RUN: &[Line] = &[("http", "The address that serves /leader [default: local
 const EXEC: &[Line] = &[
     ("command", "The command to run only while this replica is the leader"),
     ("restart", "When to restart the command: never, on-failure or always"),
-    ("stop_timeout", "How long the command has between SIGTERM and SIGKILL"),
+    ("drain_timeout", "The time limit of a planned stop [default: 10s]"),
 ];
 
 const ONCE: &[Line] = &[

@@ -17,7 +17,7 @@ use super::preference::parse_preference;
 use super::run_flags::RunFlags;
 use super::state_dir::parse_state_dir;
 use super::timings::{check_timings, parse_timings};
-use super::work::{CommandFlags, parse_work};
+use super::work::{CommandFlags, check_kill_mode, parse_work};
 use crate::api::{HttpConfig, HttpListen};
 use crate::driver::ElectionConfig;
 use crate::election::Participation;
@@ -51,6 +51,9 @@ impl Config {
         let timings = parse_timings(&flags.timings, stop_time, limiting_flags, faults);
         if let (Some(lock), Some(timings)) = (lock, &timings) {
             check_timings(&flags.timings, lock, timings, faults);
+        }
+        if let (Some(command), Some((Some(work), _)), Some(timings)) = (command, &work, &timings) {
+            check_kill_mode(command, work, timings, faults);
         }
         let related = flags.related();
         let part = parse_part(&flags.part, &flags.app_health, &flags.work, faults);

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::input::{AlreadyReported, Faults, Flag, HumanDuration, Setting, Takes, flags};
-use crate::timings::StopTime;
-use crate::work::{Restart, SHELL, WorkConfig};
+use crate::timings::{RELEASE_RESERVE, StopTime, Timings};
+use crate::work::{KillMode, Restart, SHELL, WorkConfig};
 
 /// The default time limit for a hook. It is long enough to move an IP address or to promote a database. It is short
 /// enough that a hook that hangs does not leave the election without a working leader.
@@ -27,20 +27,26 @@ flags! {
         on_stand_down: Flag<String> = Takes::text("COMMAND LINE"),
         /// How long the hooks --on-lead and --on-stand-down may each run before they are stopped [default: 10s]
         hook_timeout: Flag<Duration> = Takes::duration(),
-        /// The time between SIGTERM and SIGKILL for hooks and for the command of bellwether exec. They must be gone
-        /// before another replica can lead, so this timeout + --keepalive-interval + 2 × --attempt-timeout +
-        /// --safety-margin must not exceed --lease-ttl [default: a sixth of --failover-time if that is set, else as
-        /// much as fits into the lease TTL (at most 10s), so normally 2s]
+        /// The time between SIGTERM and SIGKILL for hooks, and for the command of bellwether exec when leadership is
+        /// lost or a health check fails. If you set this flag without --drain-timeout, it also limits a planned stop.
+        /// This timeout + --keepalive-interval + 2 × --attempt-timeout + --safety-margin must not exceed --lease-ttl
+        /// [default: a sixth of --failover-time if that is set, else as much as fits into the lease TTL (at most 10s),
+        /// so normally 2s]
         stop_timeout: Flag<Duration> = Takes::duration(),
     }
 }
 
 flags! {
-    pub struct RestartFlags under "Hooks and commands on the leader" {
+    pub struct PolicyFlags under "Hooks and commands on the leader" {
         /// Whether to restart the command when it exits by itself: never, on-failure (after an exit code other than 0)
         /// or always. If the command is not restarted, bellwether steps down and exits with the command's exit code
         /// [default: never]
         restart: Flag<Restart> = Takes::word("POLICY", POLICIES),
+        /// Which processes get the signal of a planned stop, and forwarded signals: group (the command's process group)
+        /// or mixed (only the command). Choose mixed for a program that waits for its child processes, such as a Celery
+        /// worker. The other processes get SIGTERM after their parent has exited, or shortly before SIGKILL
+        /// [default: group]
+        kill_mode: Flag<KillMode> = Takes::word("MODE", [("group", KillMode::Group), ("mixed", KillMode::Mixed)]),
     }
 }
 
@@ -48,7 +54,7 @@ flags! {
 #[derive(clap::Args, Clone, Debug)]
 pub struct CommandFlags {
     #[command(flatten)]
-    policy: RestartFlags,
+    policy: PolicyFlags,
 
     /// The command to run only while this replica is the leader, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND", help_heading = "Arguments")]
@@ -66,6 +72,7 @@ pub(super) fn parse_work(
     let hook_timeout = parse_hook_timeout(&flags.hook_timeout, faults);
     let stop_time = faults.read(&flags.stop_timeout);
     let restart = command.map_or(Some(Restart::Never), |it| faults.read_or(&it.policy.restart, Restart::Never));
+    let kill_mode = command.map_or(Some(KillMode::Group), |it| faults.read_or(&it.policy.kill_mode, KillMode::Group));
     // A hook with a fault counts as set.
     let has_hooks = on_lead != Ok(None) || on_stand_down != Ok(None);
     let has_work = has_hooks || command.is_some();
@@ -78,13 +85,25 @@ pub(super) fn parse_work(
         faults.refuse_if_set(&[&flags.stop_timeout], why);
     }
     let (Ok(on_lead), Ok(on_stand_down)) = (on_lead, on_stand_down) else { return None };
-    let (hook_timeout, restart) = (hook_timeout?, restart?);
+    let (hook_timeout, restart, kill_mode) = (hook_timeout?, restart?, kill_mode?);
     if !has_work {
         return Some((None, StopTime::NoWork));
     }
     let stop_time = stop_time.ok()?.map_or(StopTime::Default, StopTime::Given);
     let command = command.map(|flags| flags.command.clone());
-    Some((Some(WorkConfig { command, on_lead, on_stand_down, hook_timeout, restart }), stop_time))
+    Some((Some(WorkConfig { command, on_lead, on_stand_down, hook_timeout, restart, kill_mode }), stop_time))
+}
+
+/// Without a drain, every stop signals all processes at once.
+pub(super) fn check_kill_mode(flags: &CommandFlags, work: &WorkConfig, timings: &Timings, faults: &mut Faults) {
+    if work.kill_mode == KillMode::Mixed && timings.command_drain_time().is_none() {
+        let reserve = HumanDuration(RELEASE_RESERVE);
+        let why = format!(
+            "mixed has no effect, because only --stop-timeout limits a planned stop; set --drain-timeout to {reserve} \
+             more than the command needs"
+        );
+        faults.refuse(&[&flags.policy.kill_mode], &why);
+    }
 }
 
 fn parse_hook(flag: &Setting, faults: &mut Faults) -> Result<Option<String>, AlreadyReported> {
@@ -145,6 +164,22 @@ mod tests {
             assert_eq!((work.hook_timeout, work.restart), (Duration::from_secs(3), restart));
             assert_eq!(config.election.timings.stop_time(), Duration::from_secs(1));
         }
+    }
+
+    #[test]
+    fn a_planned_stop_has_its_own_time_unless_only_the_stop_timeout_is_set() {
+        for (flags, seconds) in [
+            ("", Some(8)),
+            ("--drain-timeout 1m", Some(58)),
+            ("--lease-ttl 1m", Some(10)),
+            ("--stop-timeout 1s --drain-timeout 10s", Some(8)),
+            ("--stop-timeout 1s", None),
+            ("--drain-timeout 2s", None),
+        ] {
+            let timings = config(&format!("{flags} -- server")).election.timings;
+            assert_eq!(timings.command_drain_time(), seconds.map(Duration::from_secs), "{flags}");
+        }
+        assert!(faults("--stop-timeout 1s --kill-mode mixed -- x")[0].starts_with("--kill-mode: mixed has no effect"));
     }
 
     #[test]

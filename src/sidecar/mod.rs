@@ -255,6 +255,7 @@ impl Process {
                 Effect::Publish(publication) => self.pod_label.publish(publication),
                 Effect::StartWork { id, term, until } => self.work.start(id, term, until),
                 Effect::ExtendWork { id, until } => self.work.extend(id, until),
+                Effect::DrainWork { id, kill_at } => self.work.drain(id, kill_at),
                 Effect::StopWork { id, kill_at } => self.work.stop(id, kill_at),
                 Effect::Remember(memory) => {
                     if let Some(state_dir) = &self.state_dir {
@@ -279,6 +280,8 @@ impl Process {
     }
 
     fn settle_answers(&mut self, id: OpId) {
+        // An earlier wait can outlast its drain, and would then follow the owner of the next term.
+        self.settlements = JoinSet::new();
         let promises = Arc::clone(self.shared.promises());
         let mut settled = Box::pin(async move { promises.settled().await });
         if settled.as_mut().now_or_never().is_some() {

@@ -19,6 +19,17 @@ pub struct WorkConfig {
     pub hook_timeout: Duration,
     /// `--restart`
     pub restart: Restart,
+    /// `--kill-mode`
+    pub kill_mode: KillMode,
+}
+
+/// Which processes get a signal that is meant for the command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KillMode {
+    /// Its process group.
+    Group,
+    /// Only its own process. SIGKILL still goes to all.
+    Mixed,
 }
 
 /// What happens when the command ends by itself.

@@ -7,7 +7,7 @@
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::fd::{AsFd as _, AsRawFd as _, FromRawFd as _, IntoRawFd as _, OwnedFd, RawFd};
+use std::os::fd::{AsFd as _, AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
@@ -17,15 +17,18 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::prctl;
-use nix::sys::signal::{SigHandler, SigSet, SigmaskHow, Signal, sigprocmask};
+use nix::sys::signal::{SigSet, SigmaskHow, Signal, sigprocmask};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::socket::{AddressFamily, SockaddrLike as _, SockaddrStorage, getsockname};
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
-use nix::unistd::{Pid, getpid, getppid, setsid};
+use nix::unistd::{Pid, getpid};
 use signal_hook::consts::{SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM};
 use thiserror::Error;
 
+use super::config::KillMode;
+use super::drain::Drain;
+use super::launch::{in_own_session, launch};
 use super::leftovers::{LeftoverAction, LeftoverPlan};
 use super::plan::{StopAction, StopPlan};
 use super::processes::{
@@ -35,9 +38,6 @@ use super::processes::{
 use super::protocol::{GuardianMessage, GuardianOrder, LeftoverFate, LeftoverReport, LineBuffer, ProcessExit};
 use crate::clock;
 use crate::time::{ClockReading, Instant};
-
-/// The most digits that a process id can have: 2^31 has ten.
-const PID_DIGITS_MAX: usize = 10;
 
 /// Why a guardian cannot do its work.
 #[derive(Debug, Error)]
@@ -71,6 +71,7 @@ pub fn guard(
     locks: &[RawFd],
     input: Option<RawFd>,
     may_leave_processes: bool,
+    kill_mode: KillMode,
 ) -> Result<(), GuardianError> {
     let bellwether = stdin_socket()?;
     let _held_until_the_end = locks.iter().copied().map(keep_open).collect::<Result<Vec<_>, _>>()?;
@@ -79,7 +80,7 @@ pub fn guard(
     sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::all()), None)?;
     prctl::set_child_subreaper(true)?;
     prctl::set_name(GUARDIAN_NAME)?;
-    Guardian::new(bellwether, command, input, may_leave_processes)?.run()
+    Guardian::new(bellwether, command, input, may_leave_processes, kill_mode)?.run()
 }
 
 /// Keeps a descriptor that bellwether left open. The command does not inherit it.
@@ -138,7 +139,10 @@ struct Guardian {
     timer: TimerFd,
     command: Command,
     kind: CommandKind,
+    kill_mode: KillMode,
     plan: Option<StopPlan>,
+    /// Present from the first signal of a planned stop on.
+    drain: Option<Drain>,
     leftovers: LeftoverPlan,
     /// The live processes at the last look after the end of the command.
     left: Vec<ProcessStat>,
@@ -155,6 +159,7 @@ impl Guardian {
         argv: &[OsString],
         input: Option<OwnedFd>,
         may_leave_processes: bool,
+        kill_mode: KillMode,
     ) -> Result<Self, GuardianError> {
         let mut child_signal = SigSet::empty();
         child_signal.add(Signal::SIGCHLD);
@@ -176,7 +181,9 @@ impl Guardian {
             timer: TimerFd::new(ClockId::CLOCK_BOOTTIME, TimerFlags::TFD_NONBLOCK | TimerFlags::TFD_CLOEXEC)?,
             command,
             kind,
+            kill_mode,
             plan: None,
+            drain: None,
             leftovers: LeftoverPlan::default(),
             left: Vec::new(),
             has_named_leftovers: false,
@@ -254,7 +261,10 @@ impl Guardian {
             (GuardianOrder::Signal(number), _) => self.pass_on(number),
             (GuardianOrder::Stop { first, kill_at }, Some(plan)) => plan.stop(now, first, kill_at),
             (GuardianOrder::Grace(kill_at), Some(plan)) => plan.stop_with_grace(kill_at),
-            (GuardianOrder::Stop { .. } | GuardianOrder::Grace(_), None) => self.phase = CommandPhase::Over,
+            (GuardianOrder::Drain { first, kill_at }, Some(plan)) => plan.drain(now, first, kill_at),
+            (GuardianOrder::Stop { .. } | GuardianOrder::Grace(_) | GuardianOrder::Drain { .. }, None) => {
+                self.phase = CommandPhase::Over
+            }
         }
     }
 
@@ -262,6 +272,7 @@ impl Guardian {
         // The command may have ended just now, and the signal must not hit what it has left without a word.
         self.reap_children();
         self.tend_leftovers();
+        self.act();
         let (CommandPhase::Running(leader) | CommandPhase::Leftovers(leader)) = self.phase else { return };
         if let CommandKind::Standalone { may_leave_processes } = &mut self.kind
             && [SIGTERM, SIGINT, SIGQUIT, SIGHUP].contains(&number)
@@ -272,8 +283,17 @@ impl Guardian {
                 return self.cut_leftovers_short(number);
             }
         }
-        if !self.leftovers.is_tolerating() {
-            signal_group(leader, number);
+        if !self.leftovers.is_tolerating() && self.drain.as_mut().is_none_or(|drain| drain.passes_on(number)) {
+            self.send_to([leader], number);
+        }
+    }
+
+    fn send_to(&self, targets: impl IntoIterator<Item = Pid>, number: i32) {
+        for target in targets {
+            match self.kill_mode {
+                KillMode::Group => signal_group(target, number),
+                KillMode::Mixed => signal(target, number),
+            }
         }
     }
 
@@ -307,18 +327,8 @@ impl Guardian {
             return;
         }
         let (last_moment, socket) = (plan.start_before(clock::now()), self.bellwether.as_raw_fd());
-        let guardian = getpid();
-        // SAFETY: the closure makes system calls only, each async-signal-safe, on memory of its own stack; it allocates
-        // nothing and takes no lock.
-        #[expect(unsafe_code, reason = "a child can be tied to its parent only between fork and exec")]
-        unsafe {
-            self.command.pre_exec(move || prepare_command(guardian, last_moment, socket));
-        }
-        match self.command.spawn() {
-            // A process id is positive and fits.
-            Ok(child) => {
-                self.phase = CommandPhase::Running(Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX)));
-            }
+        match launch(&mut self.command, last_moment, socket) {
+            Ok(leader) => self.phase = CommandPhase::Running(leader),
             Err(error) if error.raw_os_error() == Some(Errno::ETIME as i32) => {
                 self.never_started(&GuardianMessage::Late);
             }
@@ -389,8 +399,14 @@ impl Guardian {
         matches!(self.phase, CommandPhase::Leftovers(_) | CommandPhase::Strays)
     }
 
-    /// A stop that has begun is for all processes, and has its own times.
     fn tend_leftovers(&mut self) {
+        if self.has_leftovers()
+            && let Some(drain) = &mut self.drain
+        {
+            let orphans = drain.orphans(getpid(), &self.left);
+            return self.send_to(orphans, SIGTERM);
+        }
+        // Any other stop is for all processes, and has its own times.
         if !self.has_leftovers() || self.plan.as_ref().is_none_or(StopPlan::is_stopping) {
             return;
         }
@@ -418,13 +434,12 @@ impl Guardian {
         while let Some(act) = self.next_action(clock::now()) {
             match act {
                 StopAction::Expire => self.send_message(&GuardianMessage::Stopping),
-                StopAction::Signal(number) => {
-                    self.send_to_all(number);
-                    // A process that was stopped (SIGSTOP, SIGTSTP) handles the signal only after it continues.
-                    self.send_to_all(SIGCONT);
-                    self.name_leftovers();
-                }
+                StopAction::Drain(number) => self.begin_drain(number),
+                StopAction::Signal(number) => self.ask_all_to_end(number),
                 StopAction::Kill => {
+                    if self.kills == 0 {
+                        self.send_message(&GuardianMessage::Killing);
+                    }
                     self.kills = self.kills.saturating_add(1);
                     self.send_to_all(SIGKILL);
                     // After the first kill, the command's own process can die before the others.
@@ -437,6 +452,29 @@ impl Guardian {
                 }
             }
         }
+    }
+
+    fn begin_drain(&mut self, number: i32) {
+        let CommandPhase::Running(leader) = self.phase else { return self.ask_all_to_end(number) };
+        self.drain = Some(Drain::begin(self.kill_mode, leader, number));
+        self.send_to([leader], number);
+        self.send_to_all(SIGCONT);
+    }
+
+    fn ask_all_to_end(&mut self, number: i32) {
+        if let Some(drain) = &mut self.drain {
+            let spared = drain.spared(unguarded_descendants().unwrap_or_default());
+            let targets = drain.terminate(&spared);
+            if !spared.is_empty() {
+                self.report(LeftoverFate::Interrupted, names_of(&spared));
+            }
+            self.send_to(targets, number);
+        } else {
+            self.send_to_all(number);
+            self.name_leftovers();
+        }
+        // A process that was stopped (SIGSTOP, SIGTSTP) handles the signal only after it continues.
+        self.send_to_all(SIGCONT);
     }
 
     fn next_action(&mut self, now: ClockReading) -> Option<StopAction> {
@@ -481,60 +519,4 @@ impl Guardian {
         let at = TimeSpec::from_duration(at.since(Instant::from_nanos(0)).max(Duration::from_nanos(1)));
         Ok(self.timer.set(Expiration::OneShot(at), TimerSetTimeFlags::TFD_TIMER_ABSTIME)?)
     }
-}
-
-/// Makes the command lead a session, and so a group. A terminal stops a background group that reads it, but only in its
-/// own session. So the command can read while bellwether stays in the foreground and gets Ctrl-C.
-fn in_own_session(command: &mut Command) -> &mut Command {
-    // SAFETY: the closure makes one system call, which is async-signal-safe, and allocates nothing.
-    #[expect(unsafe_code, reason = "a child gets its own session only between fork and exec")]
-    unsafe {
-        command.pre_exec(|| Ok(setsid().map(drop)?))
-    }
-}
-
-/// What the child does between fork and exec.
-fn prepare_command(guardian: Pid, last_moment: Instant, socket: RawFd) -> io::Result<()> {
-    // Other ignored signals stay ignored. But without this one, each stop would end with SIGKILL.
-    // SAFETY: the default action calls no function of this program.
-    #[expect(unsafe_code, reason = "what is ignored stays ignored across exec, unless it is set back")]
-    unsafe {
-        nix::sys::signal::signal(Signal::SIGTERM, SigHandler::SigDfl)?;
-    }
-    SigSet::empty().thread_set_mask()?;
-    prctl::set_pdeathsig(Signal::SIGKILL)?;
-    // The guardian may have died before the line above. Then the signal never comes.
-    if getppid() != guardian {
-        return Err(Errno::ESRCH.into());
-    }
-    if clock::now().boot >= last_moment {
-        return Err(Errno::ETIME.into());
-    }
-    report_start(socket)
-}
-
-/// Tells bellwether the number of the group before the command runs. If the guardian dies, bellwether can then kill the
-/// group. This function does not use the heap: the process is a copy of one that may have held the heap's lock.
-fn report_start(socket: RawFd) -> io::Result<()> {
-    const WORD: &[u8] = b"started ";
-    let mut line = [0; WORD.len() + PID_DIGITS_MAX + 1];
-    let mut at = line.len() - 1;
-    line[at] = b'\n';
-    let mut rest = getpid().as_raw().unsigned_abs();
-    while at > WORD.len() {
-        at -= 1;
-        line[at] = b'0' + u8::try_from(rest % 10).unwrap_or(0);
-        rest /= 10;
-        if rest == 0 {
-            break;
-        }
-    }
-    let begin = at - WORD.len();
-    line[begin..at].copy_from_slice(WORD);
-    // SAFETY: the socket is open in this copy of the process, and `into_raw_fd` below leaves it open.
-    #[expect(unsafe_code, reason = "the number of a socket is all that may be handed over a fork")]
-    let mut socket = UnixStream::from(unsafe { OwnedFd::from_raw_fd(socket) });
-    let written = socket.write_all(&line[begin..]);
-    let _open_until_exec: RawFd = socket.into_raw_fd();
-    written
 }

@@ -1,8 +1,8 @@
 //! The work: the command of `bellwether exec`, and the hooks that run when this candidate starts and stops leading.
 //!
 //! Each run of a command has a *guardian*: a small process that stops the run in time, whatever happens to bellwether.
-//! `sequence.rs` decides the order of the parts. `plan.rs` decides when which signal is sent, and `leftovers.rs` how
-//! long processes may outlive their command.
+//! `sequence.rs` decides the order of the parts. `plan.rs` decides when which signal is sent, `drain.rs` who gets it in
+//! a planned stop, and `leftovers.rs` how long processes may outlive their command.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -18,9 +18,11 @@ use tokio::time::sleep;
 use tracing::{error, info, warn};
 
 mod config;
+mod drain;
 mod guardian;
 mod inheritance;
 mod input;
+mod launch;
 mod leftovers;
 mod orphans;
 mod plan;
@@ -32,7 +34,7 @@ mod standalone;
 mod supervisor;
 
 pub(crate) use self::inheritance::prepare_child;
-use self::protocol::Deadline;
+use self::protocol::{Deadline, LeftoverFate};
 use self::run::{NOT_EXECUTABLE, Run, RunEvent, RunKind, THIS_PROGRAM};
 use self::sequence::{RunEnd, WorkAction, WorkPart, WorkSequence};
 use crate::clock;
@@ -42,7 +44,7 @@ use crate::ids::{OpId, Term};
 use crate::input::LOCK_OWNER_VARIABLE;
 use crate::time::{Instant, Until};
 
-pub use self::config::{Restart, SHELL, WorkConfig};
+pub use self::config::{KillMode, Restart, SHELL, WorkConfig};
 pub use self::guardian::{GuardianError, guard};
 pub use self::input::RepeatableInput;
 pub use self::orphans::OrphanReaper;
@@ -89,15 +91,38 @@ struct ActiveWork {
     id: OpId,
     term: Term,
     until: Until,
-    /// What is left at this time is killed. Set by [`Work::stop`].
-    kill_at: Option<Instant>,
+    /// The last order to end.
+    stop: Option<StopOrder>,
     sequence: WorkSequence,
     run: Option<Run>,
     /// The deadline of the hook that runs. It does not depend on the lease.
     hook_deadline: Option<Deadline>,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct StopOrder {
+    /// What is left at this time is killed.
+    kill_at: Instant,
+    is_planned: bool,
+}
+
 impl ActiveWork {
+    /// Whether the command has the time of a planned stop. A hook never has.
+    fn is_draining(&self) -> bool {
+        self.stop.is_some_and(|stop| stop.is_planned)
+            && self.sequence.running() == Some(WorkPart::Command)
+            && !self.run.as_ref().is_some_and(Run::has_expired)
+    }
+
+    /// How to give the part that runs more time to stop.
+    fn advice(&self) -> &'static str {
+        if self.is_draining() {
+            "to give it more time, raise --drain-timeout, and the grace period of its pod, container or service"
+        } else {
+            "to give it more time, raise --stop-timeout"
+        }
+    }
+
     /// The deadline of the part that runs or is about to start. The right to act does not limit on-stand-down, which
     /// undoes the work.
     fn deadline(&self, stop_time: Duration) -> Option<Deadline> {
@@ -154,7 +179,7 @@ impl Work {
         let sequence = WorkSequence::begin(config, clock::now().boot);
         // The exit code of an earlier leadership must not become that of this process.
         self.exit_code = None;
-        self.active = Some(ActiveWork { id, term, until, kill_at: None, sequence, run: None, hook_deadline: None });
+        self.active = Some(ActiveWork { id, term, until, stop: None, sequence, run: None, hook_deadline: None });
         self.act();
     }
 
@@ -173,8 +198,25 @@ impl Work {
 
     /// Carries out `Effect::StopWork`: stops the work. What is left at `kill_at` is killed.
     pub fn stop(&mut self, id: OpId, kill_at: Instant) {
+        self.order_stop(id, StopOrder { kill_at, is_planned: false });
+    }
+
+    /// Carries out `Effect::DrainWork`.
+    pub fn drain(&mut self, id: OpId, kill_at: Instant) {
+        self.order_stop(id, StopOrder { kill_at, is_planned: true });
+    }
+
+    fn order_stop(&mut self, id: OpId, order: StopOrder) {
         let Some(active) = self.active_work(id) else { return };
-        active.kill_at = Some(kill_at);
+        if active.stop.replace(order).is_some() && active.sequence.running() == Some(WorkPart::Command) {
+            let why = if order.is_planned {
+                "the pod's grace period ends first"
+            } else {
+                "the leader lock is no longer safe"
+            };
+            warn!("the command has less time to stop than planned, because {why}");
+            return self.stop_run();
+        }
         active.sequence.stop(clock::now().boot);
         self.act();
     }
@@ -243,8 +285,14 @@ impl Work {
                 info!(pid = pid.as_raw(), term = active.term.token.0, "{part} runs");
                 active.sequence.started();
             }
+            RunEvent::Left(report) if report.fate == LeftoverFate::Interrupted => {
+                warn!("{part} {}; {}", report.words(), active.advice());
+            }
             RunEvent::Left(report) => warn!("{part} {}", report.words()),
             RunEvent::Ended(outcome) => {
+                if active.run.as_ref().is_some_and(Run::was_killed) {
+                    warn!("{part} did not stop in time, and was killed; {}", active.advice());
+                }
                 active.run = None;
                 let is_hook = active.hook_deadline.take().is_some();
                 let (stopping, now) = (active.sequence.is_stopping(), clock::now().boot);
@@ -298,7 +346,9 @@ impl Work {
         let mut environment = self.environment.clone();
         environment.push(("BELLWETHER_TERM", active.term.token.0.to_string()));
         let Some(deadline) = active.deadline(self.stop_time) else { return };
-        let kind = RunKind::Leader { locks: &self.locks, is_hook: part != WorkPart::Command };
+        let is_hook = part != WorkPart::Command;
+        let kill_mode = if is_hook { KillMode::Group } else { config.kill_mode };
+        let kind = RunKind::Leader { locks: &self.locks, is_hook, kill_mode };
         match Run::start(&command, &environment, kind, deadline) {
             Ok(run) => active.run = Some(run),
             Err(error) => {
@@ -312,11 +362,16 @@ impl Work {
         let Some(active) = &mut self.active else { return };
         let part = active.sequence.running();
         let first = self.first_signal.take().filter(|_| part == Some(WorkPart::Command)).unwrap_or(SIGTERM);
-        if let (Some(run), Some(kill_at)) = (&mut active.run, active.kill_at) {
-            let left_ms = kill_at.since(clock::now().boot).as_millis();
-            info!(signal = first, left_ms, "stopping {}", part.map_or("", WorkPart::as_str));
-            run.stop(first, kill_at);
-        }
+        let (now, is_draining) = (clock::now().boot, active.is_draining());
+        let (Some(run), Some(StopOrder { kill_at, .. })) = (&mut active.run, active.stop) else { return };
+        let kill_at = if is_draining { kill_at } else { kill_at.min(now.after(self.stop_time)) };
+        info!(
+            signal = first,
+            left_ms = kill_at.since(now).as_millis(),
+            "stopping {}",
+            part.map_or("", WorkPart::as_str)
+        );
+        if is_draining { run.drain(first, kill_at) } else { run.stop(first, kill_at) }
     }
 }
 

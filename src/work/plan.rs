@@ -18,6 +18,8 @@ pub(super) enum StopAction {
     Expire,
     /// Send them this signal, which asks them to end.
     Signal(i32),
+    /// A planned stop begins: send this signal to the command.
+    Drain(i32),
     /// Kill them. This is repeated until none are left.
     Kill,
 }
@@ -33,11 +35,20 @@ pub(super) struct StopPlan {
 struct StopProgress {
     /// The first signal, until it is sent.
     first: Option<i32>,
-    /// When to send SIGTERM as well, for programs that ignore another first signal.
+    /// When to send SIGTERM as well, for programs that ignore another first signal or have not got it.
     second_at: Option<Instant>,
     kill_at: Instant,
+    kind: StopKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum StopKind {
+    /// Nothing can make it longer.
+    Final,
     /// The run still has its right, so the deadline can move, and `kill_at` may be beyond it.
-    is_grace: bool,
+    Grace,
+    /// The same, but only the command gets the first signal. The stop becomes final when the deadline passes.
+    Drain,
 }
 
 impl StopPlan {
@@ -48,11 +59,6 @@ impl StopPlan {
     /// Whether the stop has begun.
     pub(super) const fn is_stopping(&self) -> bool {
         self.stop.is_some()
-    }
-
-    /// Whether the run is in the time that [`Self::stop_with_grace`] gave it.
-    fn is_in_grace(&self) -> bool {
-        self.stop.is_some_and(|stop| stop.is_grace)
     }
 
     /// The run starts before this time, or not at all.
@@ -67,7 +73,7 @@ impl StopPlan {
 
     /// Moves the deadline. A stop that has begun is not taken back.
     pub(super) fn extend(&mut self, deadline: Deadline) {
-        if self.stop.is_none() || self.is_in_grace() {
+        if self.stop.is_none_or(|stop| stop.kind != StopKind::Final) {
             self.deadline = deadline;
         }
     }
@@ -78,7 +84,10 @@ impl StopPlan {
         match &mut self.stop {
             Some(stop) => {
                 stop.kill_at = stop.kill_at.min(kill_at);
-                stop.is_grace = false;
+                if stop.kind == StopKind::Drain {
+                    stop.second_at = stop.second_at.filter(|_| stop.first != Some(SIGTERM)).map(|_| now.boot);
+                }
+                stop.kind = StopKind::Final;
             }
             None => self.begin(now, first, kill_at),
         }
@@ -86,9 +95,22 @@ impl StopPlan {
 
     /// Begins a stop that lasts until `kill_at` if the deadline is moved in time. It makes no other stop longer.
     pub(super) fn stop_with_grace(&mut self, kill_at: Instant) {
-        let grace = StopProgress { first: Some(SIGTERM), second_at: None, kill_at, is_grace: true };
+        let grace = StopProgress { first: Some(SIGTERM), second_at: None, kill_at, kind: StopKind::Grace };
         let stop = self.stop.get_or_insert(grace);
         stop.kill_at = stop.kill_at.min(kill_at);
+    }
+
+    /// Begins a planned stop, or makes a stop shorter. The other processes get SIGTERM one stop time before the kill. A
+    /// long lease has a long stop time, which must not take more than a quarter from the jobs that the command waits for.
+    pub(super) fn drain(&mut self, now: ClockReading, first: i32, kill_at: Instant) {
+        let second_at = Some(kill_at.before(self.stop_time().min(kill_at.since(now.boot) / 4)));
+        let stop =
+            self.stop.get_or_insert(StopProgress { first: Some(first), second_at, kill_at, kind: StopKind::Drain });
+        (stop.second_at, stop.kill_at) = (stop.second_at.min(second_at), stop.kill_at.min(kill_at));
+    }
+
+    fn can_expire(&self) -> bool {
+        self.stop.is_none_or(|stop| stop.kind == StopKind::Drain)
     }
 
     /// Stops a run that is not needed any more: bellwether has died, or the time of the processes that the command has
@@ -104,24 +126,28 @@ impl StopPlan {
     fn begin(&mut self, now: ClockReading, first: i32, kill_at: Instant) {
         let half = kill_at.since(now.boot) / 2;
         let second_at = (first != SIGTERM).then(|| now.boot.after(half));
-        self.stop = Some(StopProgress { first: Some(first), second_at, kill_at, is_grace: false });
+        self.stop = Some(StopProgress { first: Some(first), second_at, kill_at, kind: StopKind::Final });
     }
 
     /// The next action that is due; `None`: there is no more for now.
     pub(super) fn next_action(&mut self, now: ClockReading) -> Option<StopAction> {
-        if self.stop.is_none() && self.has_expired(now) {
-            self.begin(now, SIGTERM, self.deadline.corrected(now).kill_at.min(now.boot.after(self.stop_time())));
+        if self.can_expire() && self.has_expired(now) {
+            self.stop(now, SIGTERM, self.deadline.corrected(now).kill_at.min(now.boot.after(self.stop_time())));
             return Some(StopAction::Expire);
         }
         let outlived = self.must_be_dead(now);
         let stop = self.stop.as_mut()?;
         if outlived || now.boot >= stop.kill_at {
             // A late extension must not save what the first kill has missed.
-            stop.is_grace = false;
+            stop.kind = StopKind::Final;
             return Some(StopAction::Kill);
         }
         if let Some(first) = stop.first.take() {
-            return Some(StopAction::Signal(first));
+            return Some(if stop.kind == StopKind::Drain {
+                StopAction::Drain(first)
+            } else {
+                StopAction::Signal(first)
+            });
         }
         stop.second_at.take_if(|at| now.boot >= *at).map(|_at| StopAction::Signal(SIGTERM))
     }
@@ -136,12 +162,8 @@ impl StopPlan {
     /// When to check the clocks again.
     pub(super) fn wake_at(&self, now: ClockReading) -> Instant {
         let deadline = self.deadline.corrected(now);
-        let next = match self.stop {
-            None => deadline.stop_at,
-            Some(StopProgress { second_at, kill_at, .. }) => {
-                second_at.unwrap_or(kill_at).min(kill_at).min(deadline.kill_at)
-            }
-        };
+        let limit = if self.can_expire() { deadline.stop_at } else { deadline.kill_at };
+        let next = self.stop.map_or(limit, |stop| stop.second_at.unwrap_or(limit).min(stop.kill_at).min(limit));
         next.min(now.boot.after(CLOCK_CHECK_INTERVAL))
     }
 }
@@ -151,7 +173,7 @@ mod tests {
     use signal_hook::consts::SIGINT;
 
     use super::super::protocol::reading;
-    use super::StopAction::{Expire, Kill, Signal};
+    use super::StopAction::{Drain, Expire, Kill, Signal};
     use super::*;
     use crate::time::Until;
 
@@ -331,6 +353,42 @@ mod tests {
         plan.stop_with_grace(at(17).boot);
         assert_eq!(acts(&mut plan, at(7)), []);
         assert_eq!(acts(&mut plan, at(8)), [Kill]);
+    }
+
+    fn draining(kill_at: u32) -> StopPlan {
+        let mut plan = plan();
+        plan.drain(at(1), SIGTERM, at(kill_at).boot);
+        assert_eq!(acts(&mut plan, at(1)), [Drain(SIGTERM)]);
+        plan
+    }
+
+    #[test]
+    fn a_drain_signals_the_others_one_stop_time_before_the_kill_but_only_in_its_last_quarter() {
+        for (others, kill_at) in [(28, 30), (7, 9), (4, 5)] {
+            let mut plan = draining(kill_at);
+            plan.extend(deadline(60));
+            assert_eq!(acts(&mut plan, at(others - 1)), []);
+            assert_eq!(acts(&mut plan, at(others)), [Signal(SIGTERM)]);
+            assert_eq!(acts(&mut plan, at(kill_at)), [Kill]);
+        }
+    }
+
+    #[test]
+    fn a_drain_ends_with_a_deadline_that_was_brought_forward() {
+        let mut plan = draining(30);
+        plan.extend(deadline(3));
+        assert_eq!(acts(&mut plan, at(3)), [Expire, Signal(SIGTERM)]);
+        plan.extend(deadline(60));
+        plan.drain(at(4), SIGTERM, at(30).boot);
+        assert_eq!(acts(&mut plan, at(5)), [Kill]);
+    }
+
+    #[test]
+    fn an_abandoned_drain_signals_all_at_once_and_has_the_stop_time() {
+        let mut plan = draining(30);
+        plan.abandon(at(2));
+        assert_eq!(acts(&mut plan, at(2)), [Signal(SIGTERM)]);
+        assert_eq!(acts(&mut plan, at(4)), [Kill]);
     }
 
     #[test]

@@ -89,6 +89,8 @@ pub(crate) enum GuardianOrder {
     },
     /// Stop now with SIGTERM, and kill at this time. The deadline still applies, and can still be moved.
     Grace(Instant),
+    /// The same for a planned stop, in which only the command gets the `first` signal.
+    Drain { first: i32, kill_at: Instant },
 }
 
 impl fmt::Display for GuardianOrder {
@@ -100,6 +102,7 @@ impl fmt::Display for GuardianOrder {
             }
             Self::Signal(number) => writeln!(f, "signal {number}"),
             Self::Stop { first, kill_at } => writeln!(f, "stop {first} {}", kill_at.nanos()),
+            Self::Drain { first, kill_at } => writeln!(f, "drain {first} {}", kill_at.nanos()),
             Self::Grace(kill_at) => writeln!(f, "grace {}", kill_at.nanos()),
         }
     }
@@ -119,6 +122,7 @@ impl FromStr for GuardianOrder {
             }),
             "signal" => Self::Signal(words.number()?),
             "grace" => Self::Grace(Instant::from_nanos(words.number()?)),
+            "drain" => Self::Drain { first: words.number()?, kill_at: Instant::from_nanos(words.number()?) },
             "stop" => Self::Stop { first: words.number()?, kill_at: Instant::from_nanos(words.number()?) },
             _ => return Err(words.invalid_line()),
         };
@@ -155,24 +159,27 @@ impl fmt::Display for ProcessExit {
     }
 }
 
-/// What happens to processes that have outlived their command.
+/// What happens to the other processes of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeftoverFate {
     /// They were asked to end, and take long.
     Awaited,
     /// They are stopped.
     Stopped,
+    /// A planned stop has spared them so far, but its time runs out.
+    Interrupted,
     /// SIGKILL has not ended them.
     Unkillable,
 }
 
 impl LeftoverFate {
-    const ALL: [Self; 3] = [Self::Awaited, Self::Stopped, Self::Unkillable];
+    const ALL: [Self; 4] = [Self::Awaited, Self::Stopped, Self::Interrupted, Self::Unkillable];
 
     const fn word(self) -> &'static str {
         match self {
             Self::Awaited => "awaited",
             Self::Stopped => "stopped",
+            Self::Interrupted => "interrupted",
             Self::Unkillable => "unkillable",
         }
     }
@@ -193,6 +200,7 @@ impl LeftoverReport {
         match self.fate {
             LeftoverFate::Awaited => format!("has ended after a signal; waiting for its processes to end too: {names}"),
             LeftoverFate::Stopped => format!("has left processes behind, which are stopped now: {names}"),
+            LeftoverFate::Interrupted => format!("is running out of time to stop, so SIGTERM now goes to {names}"),
             LeftoverFate::Unkillable => format!(
                 "has processes that cannot be killed, because they belong to another user or hang in the kernel; \
                  waiting until they end, or until their user or root kills them: {names}"
@@ -212,6 +220,8 @@ pub(crate) enum GuardianMessage {
     Late,
     /// The deadline has passed, and the run is being stopped without an order.
     Stopping,
+    /// The time of the stop is over, and what is left gets SIGKILL.
+    Killing,
     /// The command itself has ended. A second one replaces the first.
     Exited(ProcessExit),
     /// Some of its processes are left.
@@ -226,6 +236,7 @@ impl fmt::Display for GuardianMessage {
             Self::Started(pid) => writeln!(f, "started {pid}"),
             Self::Refused(errno) => writeln!(f, "refused {errno}"),
             Self::Late => writeln!(f, "late"),
+            Self::Killing => writeln!(f, "killing"),
             Self::Stopping => writeln!(f, "stopping"),
             Self::Exited(ProcessExit::Code(code)) => writeln!(f, "exited code {code}"),
             Self::Exited(ProcessExit::Signal(number)) => writeln!(f, "exited signal {number}"),
@@ -249,6 +260,7 @@ impl FromStr for GuardianMessage {
             "started" => Self::Started(words.number()?),
             "refused" => Self::Refused(words.number()?),
             "late" => Self::Late,
+            "killing" => Self::Killing,
             "stopping" => Self::Stopping,
             "exited" => Self::Exited(match words.word()? {
                 "code" => ProcessExit::Code(words.number()?),
@@ -350,6 +362,7 @@ mod tests {
             until,
             any::<i32>().prop_map(GuardianOrder::Signal),
             stop,
+            (any::<i32>(), instants()).prop_map(|(first, kill_at)| GuardianOrder::Drain { first, kill_at }),
             instants().prop_map(GuardianOrder::Grace)
         ]
     }
@@ -360,6 +373,7 @@ mod tests {
             any::<i32>().prop_map(GuardianMessage::Refused),
             Just(GuardianMessage::Late),
             Just(GuardianMessage::Stopping),
+            Just(GuardianMessage::Killing),
             any::<u8>().prop_map(|code| GuardianMessage::Exited(ProcessExit::Code(code))),
             any::<i32>().prop_map(|number| GuardianMessage::Exited(ProcessExit::Signal(number))),
             prop::sample::select(LeftoverFate::ALL.to_vec())

@@ -10,17 +10,18 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::unistd::{Pid, read, write};
-use signal_hook::consts::{SIGHUP, SIGKILL};
+use signal_hook::consts::{SIGHUP, SIGKILL, SIGTERM};
 use tokio::net::UnixStream;
 use tokio::process::{Child, Command};
 use tokio::time::sleep;
 use tracing::{debug, error};
 
+use super::config::KillMode;
 use super::inheritance::prepare_child;
 use super::processes::{
     FAST_KILLS_MAX, descendants, descendants_of, has_children, next_kill_delay, reap, signal, signal_group,
 };
-use super::protocol::{Deadline, GuardianMessage, GuardianOrder, LeftoverReport, LineBuffer};
+use super::protocol::{Deadline, GuardianMessage, GuardianOrder, LeftoverReport, LineBuffer, ProcessExit};
 use super::sequence::RunEnd;
 use crate::clock;
 use crate::signals::caller_ignores_sighup;
@@ -70,6 +71,7 @@ pub(super) enum RunKind<'a> {
         locks: &'a [OwnedFd],
         /// The time limit of a hook is for its own process. So it has not failed if that limit ends what it has left.
         is_hook: bool,
+        kill_mode: KillMode,
     },
     /// The command of `bellwether once` or `bellwether lock`.
     Standalone {
@@ -124,6 +126,7 @@ pub(super) struct Run {
     phase: RunPhase,
     outcome: RunEnd,
     expired: bool,
+    was_killed: bool,
     is_hook: bool,
 }
 
@@ -142,7 +145,8 @@ impl Run {
         prepare_child(guardian.as_std_mut());
         guardian.arg0("bellwether").arg("guard");
         match kind {
-            RunKind::Leader { locks, .. } => {
+            RunKind::Leader { locks, kill_mode, .. } => {
+                guardian.args((kill_mode == KillMode::Mixed).then_some("--mixed"));
                 for lock in locks {
                     pass_descriptor(&mut guardian, lock.as_raw_fd());
                 }
@@ -175,6 +179,7 @@ impl Run {
             phase: RunPhase::Guarded,
             outcome: RunEnd::GuardianDied,
             expired: false,
+            was_killed: false,
             is_hook: matches!(kind, RunKind::Leader { is_hook: true, .. }),
         };
         run.send_order(GuardianOrder::Until(deadline));
@@ -200,17 +205,34 @@ impl Run {
 
     /// Stops the run, with this signal first.
     pub(super) fn stop(&mut self, first: i32, kill_at: Instant) {
-        self.kill_at = self.kill_at.min(kill_at);
-        // Renewals go on during the stop. They must not put off the kill, or nobody would notice a frozen guardian.
-        self.grace_end = Some(self.within_grace(kill_at));
-        self.send_order(GuardianOrder::Stop { first, kill_at });
+        self.end_by(kill_at, GuardianOrder::Stop { first, kill_at });
     }
 
     /// Stops the run with SIGTERM. It has until `kill_at`, if the deadline is moved in time.
     pub(super) fn stop_with_grace(&mut self, kill_at: Instant) {
+        self.end_by(kill_at, GuardianOrder::Grace(kill_at));
+    }
+
+    /// The same for a planned stop.
+    pub(super) fn drain(&mut self, first: i32, kill_at: Instant) {
+        self.end_by(kill_at, GuardianOrder::Drain { first, kill_at });
+    }
+
+    fn end_by(&mut self, kill_at: Instant, order: GuardianOrder) {
         self.kill_at = self.kill_at.min(kill_at);
+        // Renewals go on during the stop. They must not put off the kill, or nobody would notice a frozen guardian.
         self.grace_end = Some(self.within_grace(kill_at));
-        self.send_order(GuardianOrder::Grace(kill_at));
+        self.send_order(order);
+    }
+
+    /// Whether a process was still alive when the time of the stop was over.
+    pub(super) const fn was_killed(&self) -> bool {
+        self.was_killed
+    }
+
+    /// Whether the guardian has seen the deadline pass.
+    pub(super) const fn has_expired(&self) -> bool {
+        self.expired
     }
 
     fn within_grace(&self, at: Instant) -> Instant {
@@ -321,6 +343,11 @@ impl Run {
                 }
             }
             GuardianMessage::Left(report) => return Some(RunEvent::Left(report)),
+            GuardianMessage::Killing => self.was_killed = true,
+            // The order to stop has overtaken the start, and no deadline was missed.
+            GuardianMessage::Late if self.grace_end.is_some() => {
+                self.outcome = RunEnd::Exited(ProcessExit::Signal(SIGTERM))
+            }
             GuardianMessage::Late => self.outcome = RunEnd::CutShort,
             GuardianMessage::Exited(_) if self.expired => self.outcome = RunEnd::CutShort,
             GuardianMessage::Exited(ending) => self.outcome = RunEnd::Exited(ending),
@@ -339,6 +366,7 @@ impl Run {
         if now < self.kill_at || self.has_more_messages() {
             return;
         }
+        self.was_killed = true;
         if let Some(group) = self.group {
             signal_group(group, SIGKILL);
         }

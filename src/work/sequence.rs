@@ -280,6 +280,7 @@ mod tests {
             on_stand_down: hook(on_stand_down),
             hook_timeout: Duration::from_secs(10),
             restart,
+            kill_mode: super::super::config::KillMode::Group,
         }
     }
 

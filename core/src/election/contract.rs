@@ -124,7 +124,7 @@ pub(super) enum LockTask {
         /// During a cool-down: let other candidates claim first until this instant.
         not_before: Option<Instant>,
     },
-    /// Keep the lock and the right to lead.
+    /// Keep the lock and the right to lead. The drain of a planned stop needs both, too.
     Lead,
     /// The right to lead has ended. Find out at once whether the lock is still held.
     Regain,

@@ -43,6 +43,14 @@ pub enum Effect {
         /// From this instant on the work must be stopped.
         until: Until,
     },
+    /// Ask this work to end, in a planned stop. Report `Event::WorkStopped` when all of it has ended. `ExtendWork` still
+    /// applies. `StopWork` or another `DrainWork` may follow, and can only shorten the time.
+    DrainWork {
+        /// The id of the work.
+        id: OpId,
+        /// From this instant on, everything that still runs must be killed.
+        kill_at: Instant,
+    },
     /// Stop this work now. Report `Event::WorkStopped` when all of it has ended.
     StopWork {
         /// The id of the work.

@@ -41,7 +41,7 @@ pub enum Event {
         /// The id of the work.
         id: OpId,
     },
-    /// After `Effect::StopWork`: all of the work has ended.
+    /// After `Effect::DrainWork` or `Effect::StopWork`: all of the work has ended.
     WorkStopped {
         /// The id of the work.
         id: OpId,
@@ -52,6 +52,8 @@ pub enum Event {
     AppHealthCause(Option<Arc<str>>),
     /// A worker of the application has come or gone.
     Worker(WorkerReport),
+    /// The first request of `/leader` has named an owner. Owners can ask for time to finish their work.
+    OwnerAsked,
     /// It is known for how long this candidate's pod runs.
     PodLife {
         /// While the pod is being deleted: when its grace period ends.

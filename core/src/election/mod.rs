@@ -47,6 +47,6 @@ pub use settings::{AppHealthCheck, Held, LockKind, Memory, Participation, Recove
 pub use succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT_MAX};
 pub use term_end::{Leaderless, TermEnd};
 pub use view::{
-    CandidateView, DeputyState, DeputyView, EndpointHealth, EndpointView, KnownLeader, Lead, PublicState,
+    CandidateView, DeputyState, DeputyView, EndpointHealth, EndpointView, KnownLeader, Lead, OwnerDrain, PublicState,
     RECENT_TERMS_MAX, RecentTerm, RecordWait, StoreContact, View,
 };

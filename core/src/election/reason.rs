@@ -64,3 +64,14 @@ pub enum Reason {
     /// The lock key is used both as a single key and as a queue.
     OtherLayout,
 }
+
+impl Reason {
+    /// Whether a leader that stands down for this reason has a safe lock, and work that is worth finishing.
+    #[must_use]
+    pub const fn is_planned(self) -> bool {
+        matches!(
+            self,
+            Self::Stopped | Self::Resigned | Self::Outranked | Self::KubeletSilent | Self::JobPod | Self::NoWorker
+        )
+    }
+}

@@ -27,8 +27,10 @@ pub struct View {
     pub state: PublicState,
     /// The term that this candidate leads, and its end. Present only while it leads.
     pub lead: Option<Lead>,
-    /// With a deputy, while it stands down: until when no other candidate leads. A single promise is shorter than a drain.
+    /// While it stands down: until when no other candidate leads. A drain can outlast the right with which it began.
     pub draining: Option<Lead>,
+    /// Present while a planned stop would wait for the acting owner.
+    pub owner_drain: Option<OwnerDrain>,
     /// While its pod is being deleted: when the grace period ends. No answer outlasts that.
     pub ends_by: Option<Instant>,
     /// Its pod is a Job's.
@@ -79,6 +81,23 @@ pub struct Lead {
     pub until: Until,
 }
 
+/// The time that a planned stop can give an owner to finish its work.
+#[derive(Clone, Copy, Debug, PartialEq, Hash)]
+pub struct OwnerDrain {
+    /// When the step-down began.
+    pub began: Instant,
+    /// The end of the drain, or of the right if that is earlier.
+    pub until: Until,
+}
+
+impl OwnerDrain {
+    /// How much of it is left for an owner that has asked for `stop_within`.
+    #[must_use]
+    pub fn left(&self, now: ClockReading, stop_within: Duration) -> Duration {
+        self.until.at_most(self.began.after(stop_within)).remaining(now)
+    }
+}
+
 impl View {
     /// The view of a candidate that knows nothing yet.
     #[must_use]
@@ -89,6 +108,7 @@ impl View {
             state: PublicState::Starting,
             lead: None,
             draining: None,
+            owner_drain: None,
             ends_by: None,
             is_of_job: false,
             leader: None,
@@ -134,6 +154,7 @@ impl View {
             leader_address: _,
             deputy: _,
             draining: _,
+            owner_drain: _,
             ends_by: _,
             is_of_job: _,
             worker: _,

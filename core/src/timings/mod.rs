@@ -23,6 +23,9 @@ const RECONNECT_WINDOW_DEFAULT: Duration = Duration::from_secs(5);
 /// The default of `--answer-validity`.
 pub const ANSWER_VALIDITY_DEFAULT: Duration = Duration::from_secs(1);
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+/// A drain ends this long before the process may be killed, so that the lock is still released. Docker kills after 10 s,
+/// which is the default drain timeout.
+pub const RELEASE_RESERVE: Duration = Duration::from_secs(2);
 /// The longest default of `--stop-timeout`. Kubernetes gives a pod 30 s in all.
 const STOP_TIME_DEFAULT_MAX: Duration = Duration::from_secs(10);
 /// The shortest default of `--stop-timeout`. Work cannot end in order in less time, so a user must choose that.
@@ -90,6 +93,7 @@ pub struct Timings {
     answer_validity: Duration,
     drain_timeout: Duration,
     stop_time: Duration,
+    drains_command: bool,
     failover_time: Option<Duration>,
     session_ttl: Duration,
     least_margin: Duration,
@@ -124,6 +128,12 @@ impl Timings {
             answer_validity: request.answer_validity.unwrap_or(ANSWER_VALIDITY_DEFAULT),
             drain_timeout: request.drain_timeout.unwrap_or(DRAIN_TIMEOUT_DEFAULT),
             stop_time: Duration::ZERO,
+            drains_command: match request.stop_time {
+                StopTime::NoWork => false,
+                StopTime::Default => true,
+                // This user has set only one limit, and expects it of every stop.
+                StopTime::Given(_) => request.drain_timeout.is_some(),
+            },
             failover_time: request.failover_time,
             least_margin: request.least_margin,
             session_ttl: request.session_ttl.unwrap_or(lease_ttl.min(with_deputy(LEASE_TTL_DEFAULT))),
@@ -304,6 +314,13 @@ impl Timings {
     #[must_use]
     pub const fn stop_time(&self) -> Duration {
         self.stop_time
+    }
+
+    /// How long the command may take to end in a planned stop. `None` if such a stop is like any other.
+    #[must_use]
+    pub fn command_drain_time(&self) -> Option<Duration> {
+        let time = self.drain_timeout.saturating_sub(RELEASE_RESERVE);
+        (self.drains_command && !time.is_zero()).then(|| time.max(self.stop_time))
     }
 
     /// `None` without a deputy.

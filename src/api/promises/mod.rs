@@ -14,7 +14,8 @@
 //! (`waiting.rs`). An event stream takes a guard for each write, and gives it back after the write (`event_stream/`).
 //!
 //! A [`ReleaseHold`] and the answers of an owner are promises that can end early. They are made under a guard too, so
-//! the same order protects them.
+//! the same order protects them. In a planned stop, an owner can prolong its promise, but only before that has expired.
+//! Requests and the driver share one thread, so `settled` cannot complete between that check and the new end.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -98,6 +99,16 @@ impl Promises {
         is_granted
     }
 
+    /// See [`ActingOwner::prolong`].
+    pub(super) fn prolong(&self, owner: &Owner, now: Instant, end: Instant) -> bool {
+        let mut is_granted = false;
+        self.acting.send_if_modified(|acting| {
+            is_granted = acting.prolong(owner, now, end);
+            false
+        });
+        is_granted
+    }
+
     /// Ends the promises to this owner. Returns whether it had got the last answer.
     pub(super) fn give_back(&self, owner: &Owner) -> bool {
         self.acting.send_if_modified(|acting| {
@@ -132,7 +143,7 @@ impl Promises {
 
     /// Completes when every guard that was taken before this call has been given back, the last promise has expired
     /// on the boot clock, and no hold is left. The wait is limited: for a guard by the time limit of a request, for a
-    /// promise and a hold by `--answer-validity`.
+    /// promise and a hold by `--answer-validity`, and for an owner that finishes its work by `--drain-timeout`.
     pub async fn settled(&self) {
         let called_at = (self.clock)().boot;
         let before = self.next_generation();
@@ -152,8 +163,7 @@ impl Promises {
             () = self.reached(holds_end) => {}
         }
         let mut acting = self.owner_changes();
-        let to_owner = acting.borrow().promised();
-        if let Some(end) = to_owner {
+        while let Some(end) = self.promised_to_owner() {
             tokio::select! {
                 biased;
                 _given_back = acting.wait_for(|acting| acting.promised().is_none()) => {}
@@ -162,6 +172,10 @@ impl Promises {
         }
         let Some(promised) = self.state().promised else { return };
         self.reached(promised).await;
+    }
+
+    fn promised_to_owner(&self) -> Option<Instant> {
+        self.acting.borrow().promised().filter(|end| (self.clock)().boot < *end)
     }
 
     /// Completes when the boot clock has reached `end`.

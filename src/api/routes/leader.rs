@@ -10,7 +10,8 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 
-use super::owners::grant;
+use super::owners::{grant, prolong};
+use crate::api::cached_answer::OwnerFields;
 use crate::api::connection::{AnswerExtension, AnswerInProgress, record_promise};
 use crate::api::detached::{Detached, ResumedPoll, WaitingPoll};
 use crate::api::owner_request::OwnerRequest;
@@ -92,15 +93,19 @@ fn current_answer(shared: &Shared, answer: &AnswerInProgress, poll: &ResumedPoll
     let view = shared.view();
     let mut snapshot = shared.snapshot(&view).limited_to(poll.asked);
     let (now, mut leading) = (snapshot.boot(), snapshot.leading().filter(|_| poll.is_addressed));
-    if let Some(OwnerRequest { owner, .. }) = &poll.of_owner {
+    let mut of_owner = None;
+    if let Some(OwnerRequest { owner, arrived, stop_within }) = &poll.of_owner {
+        let stopping_for = snapshot.stopping_for(*stop_within, poll.asked).filter(|_| poll.is_addressed);
+        let stopping_for = stopping_for.filter(|time| prolong(shared, owner, now, now.after(*time)));
+        of_owner = Some(OwnerFields { owner, waited: now.since(*arrived), stopping_for });
         leading = leading.filter(|leading| grant(shared, answer, owner, now, *leading));
         snapshot = snapshot.for_owner(shared.promises().refuses(owner, now).is_some());
     } else {
         record_promise(answer, leading);
     }
     let cached = shared.cached_answer(&view, &snapshot, leading.is_some());
-    let owner = poll.of_owner.as_ref().map(|request| (&request.owner, now.since(request.arrived)));
-    let mut response = Response::new(cached.body(leading.map_or(Duration::ZERO, |leading| leading.valid_for), owner));
+    let mut response =
+        Response::new(cached.body(leading.map_or(Duration::ZERO, |leading| leading.valid_for), of_owner));
     *response.status_mut() = if leading.is_some() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     response.headers_mut().clone_from(&cached.headers);
     response

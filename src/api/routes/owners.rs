@@ -28,6 +28,15 @@ pub(super) fn grant(shared: &Shared, answer: &AnswerInProgress, owner: &Owner, n
     true
 }
 
+/// Makes a planned stop wait for this owner until `end`, if it still acts. Returns whether it does.
+pub(super) fn prolong(shared: &Shared, owner: &Owner, now: Instant, end: Instant) -> bool {
+    let still_acts = shared.promises().prolong(owner, now, end);
+    if still_acts {
+        shared.workers().update(|workers, now| workers.on_answer(owner, now, end));
+    }
+    still_acts
+}
+
 /// `DELETE /leader`
 pub(super) async fn give_back(
     State(shared): State<Arc<Shared>>,

@@ -70,6 +70,7 @@ impl Candidate {
             Event::AppHealth(health) => self.leadership.on_health(health),
             Event::AppHealthCause(cause) => self.leadership.on_health_cause(cause),
             Event::Worker(report) => self.leadership.on_worker(now, report),
+            Event::OwnerAsked => self.leadership.on_owner_asked(),
             Event::PodLife { ends_by, is_of_job } => self.leadership.on_pod_life(ends_by, is_of_job),
             Event::PodCondition(condition) => self.leadership.on_pod_condition(now, condition),
             Event::PodDeleted { deadline } => self.leadership.on_pod_deleted(deadline),

@@ -99,6 +99,10 @@ impl Leadership {
     }
 
     pub(super) fn on_standbys(&mut self, now: ClockReading, mut standbys: Vec<Standby>) {
+        if self.drain_began.is_some() {
+            // The lock cannot tell a drain from a lead, but no further handover may begin.
+            standbys.clear();
+        }
         self.service.on_standbys(&standbys);
         self.worker.on_standbys(&standbys);
         if let Some(job_pod) = &mut self.job_pod {

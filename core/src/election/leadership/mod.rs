@@ -2,6 +2,7 @@
 //! label and health checks that depend on them.
 
 mod application;
+mod drain;
 mod handover;
 mod job_pod;
 mod pod;
@@ -54,6 +55,10 @@ pub(super) struct Leadership {
     answers_valid_until: Option<Instant>,
     /// The same for the answers of an earlier process, if this process resumes its term.
     inherited_answers_until: Option<Instant>,
+    /// Present during the drain of a planned stop.
+    drain_began: Option<Instant>,
+    /// Most applications name no owner, and their leaders need no drain.
+    has_owners: bool,
     application: AppStatus,
     /// Why the application is not healthy, in words for people.
     application_cause: Option<Arc<str>>,
@@ -91,6 +96,8 @@ impl Leadership {
             cool_down: None,
             answers_valid_until: None,
             inherited_answers_until: None,
+            drain_began: None,
+            has_owners: false,
             application: AppStatus::of(settings.application),
             application_cause: None,
             service: Service::Reported(Readiness::Unknown),
@@ -116,6 +123,7 @@ impl Leadership {
             CandidateState::Leading { .. } => LockTask::Lead,
             CandidateState::Jeopardy { .. } => LockTask::Regain,
             CandidateState::StandingDown(StandingDown { goal, step, .. }) => match step {
+                StandDownStep::Settling { .. } if self.drain_began.is_some() => LockTask::Lead,
                 StandDownStep::Settling { .. } | StandDownStep::Unpublishing { .. } => LockTask::Keep,
                 StandDownStep::Releasing => LockTask::Release { leave: *goal == Goal::Stop },
             },
@@ -219,6 +227,9 @@ impl Leadership {
     }
 
     fn lose(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
+        if let CandidateState::StandingDown(_) = self.state {
+            return self.lose_in_drain(now);
+        }
         let was_taken_away = matches!(reason, Reason::LockDeleted | Reason::LockOverwritten);
         // An operator who removes a leader's lock wants another leader. In jeopardy the lock has most likely expired.
         if matches!(self.state, CandidateState::Leading { .. }) && was_taken_away {
@@ -227,14 +238,15 @@ impl Leadership {
         self.transition(reason, out, CandidateState::lose);
     }
 
-    /// Moves a leader whose right to lead has ended into jeopardy.
+    /// If the right to lead has ended, this moves a leader into jeopardy, or ends a drain.
     pub(super) fn expire_right(&mut self, now: ClockReading, out: &mut Outbox) {
-        let CandidateState::Leading { .. } = self.state else { return };
-        let right = self.right.expect("a leader has a right to lead");
-        // Until now, requests may have been answered from the view of the last turn, which shows a leader.
-        let validity = self.settings.timings.answer_validity();
-        self.answers_valid_until = Some(right.until.boot().min(now.boot.after(validity)));
-        if !right.end().passed(now) {
+        let Some(right) = self.right_in_use() else { return };
+        if self.lead().is_some() || self.owner_drain().is_some() {
+            // Until now, requests may have got promises from the view of the last turn.
+            let validity = self.settings.timings.answer_validity();
+            self.answers_valid_until = Some(right.until.boot().min(now.boot.after(validity)));
+        }
+        if !right.end().passed(now) || self.drain_began.take().is_some() {
             return;
         }
         let reason = if now.boot >= right.until.boot() {
@@ -250,6 +262,11 @@ impl Leadership {
         self.transition(reason, out, CandidateState::enter_jeopardy);
     }
 
+    /// Present while it leads or drains.
+    fn right_in_use(&self) -> Option<RightToLead> {
+        self.right.filter(|_| self.lead().is_some() || self.drain_began.is_some())
+    }
+
     /// Does what is due by the clock, by the application's health, by the pods, or because a wait is over.
     pub(super) fn advance(&mut self, now: ClockReading, out: &mut Outbox) {
         self.inherited_answers_until = self.inherited_answers_until.filter(|until| now.boot < *until);
@@ -258,20 +275,14 @@ impl Leadership {
         self.worker.advance(now.boot, self.lead().map(|lead| lead.term), out);
         self.advance_handover(now, out);
         self.advance_standing_down(now);
+        self.end_drain_if_done();
         self.answers_valid_until = self.answers_valid_until.filter(|until| now.boot < *until);
         self.cool_down = self.cool_down.filter(|cool_down| now.boot < cool_down.until);
     }
 
     /// When [`advance`](Self::advance) or [`expire_right`](Self::expire_right) is due next.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let right_or_answers = match self.state {
-            CandidateState::Leading { .. } => self.right.map(|right| right.end().boot()),
-            CandidateState::Starting
-            | CandidateState::Standby
-            | CandidateState::Jeopardy { .. }
-            | CandidateState::StandingDown(_)
-            | CandidateState::Stopped => self.answers_valid_until,
-        };
+        let right_or_answers = self.right_in_use().map(|right| right.end().boot()).or(self.answers_valid_until);
         let cool_down = self.cool_down.map(|cool_down| cool_down.until);
         let deadlines = [right_or_answers, cool_down, self.inherited_answers_until, self.standing_down_deadline()];
         let others = [self.handover_deadline(), self.deletion_deadline(), self.worker.deadline()];

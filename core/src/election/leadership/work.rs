@@ -9,7 +9,7 @@ use crate::election::outbox::Outbox;
 use crate::election::reason::Reason;
 use crate::ids::{OpId, Term};
 use crate::protections::Protection;
-use crate::time::{ClockReading, Until};
+use crate::time::{ClockReading, Instant, Until};
 
 /// The cool-down of a leader that resigns because a hook failed. It equals the default cool-down of `POST /resign`.
 const WORK_FAILED_COOLDOWN: Duration = Duration::from_secs(30);
@@ -23,6 +23,8 @@ pub(super) enum WorkState {
     Idle,
     /// Started for this term. From `until` on it must be stopped.
     Running { id: OpId, term: Term, until: Until },
+    /// Asked to end in a planned stop. It has until `kill_at`, as long as `until` is moved in time.
+    Draining { id: OpId, until: Until, kill_at: Instant },
     /// Told to stop, but not ended yet.
     Stopping { id: OpId },
 }
@@ -36,7 +38,7 @@ impl WorkState {
     pub(super) fn is_running(&self) -> bool {
         let there = match self {
             Self::None | Self::Idle => false,
-            Self::Running { .. } | Self::Stopping { .. } => true,
+            Self::Running { .. } | Self::Draining { .. } | Self::Stopping { .. } => true,
         };
         there && !Protection::NoWorkWait.is_off()
     }
@@ -59,18 +61,45 @@ impl Leadership {
                     out.push(Effect::ExtendWork { id, until });
                 }
             }
-            (WorkState::Running { id, until, .. }, _) => {
-                let stop_time = self.settings.timings.stop_time();
-                let kill_at = now.boot.min(until.corrected_for_jump(now)).after(stop_time);
-                self.work = WorkState::Stopping { id };
-                out.push(Effect::StopWork { id, kill_at });
-            }
+            (WorkState::Running { id, until, .. }, _) => self.end_work(now, id, until, None, out),
+            (WorkState::Draining { id, until, kill_at }, _) => self.end_work(now, id, until, Some(kill_at), out),
             (WorkState::None | WorkState::Stopping { .. }, _) | (WorkState::Idle, None) => {}
         }
     }
 
+    /// `told_until` and `told_kill_at` are what the guardian knows. It must learn of each change of the right, because a
+    /// deputy that is named during the drain may release the lock long before the lease ends.
+    fn end_work(
+        &mut self,
+        now: ClockReading,
+        id: OpId,
+        told_until: Until,
+        told_kill_at: Option<Instant>,
+        out: &mut Outbox,
+    ) {
+        let Some((kill_at, right)) = self.end_of_command_drain().zip(self.right) else {
+            let kill_at = now.boot.min(told_until.corrected_for_jump(now)).after(self.settings.timings.stop_time());
+            self.work = WorkState::Stopping { id };
+            return out.push(Effect::StopWork { id, kill_at });
+        };
+        let until = if Protection::NoPromiseInDrain.is_off() { right.until } else { right.end() };
+        if until != told_until && !Protection::NoRenewalInDrain.is_off() {
+            out.push(Effect::ExtendWork { id, until });
+        }
+        if Some(kill_at) != told_kill_at {
+            out.push(Effect::DrainWork { id, kill_at });
+        }
+        self.work = WorkState::Draining { id, until, kill_at };
+    }
+
+    pub(super) fn work_can_drain(&self) -> bool {
+        matches!(self.work, WorkState::Running { .. } | WorkState::Draining { .. })
+            && self.work.is_running()
+            && self.settings.timings.command_drain_time().is_some()
+    }
+
     pub(in crate::election) fn on_work_stopped(&mut self, stopped: OpId) {
-        if self.work == (WorkState::Stopping { id: stopped }) {
+        if matches!(self.work, WorkState::Draining { id, .. } | WorkState::Stopping { id } if id == stopped) {
             self.work = WorkState::Idle;
         }
     }

@@ -1,15 +1,13 @@
 //! The query parameters of `/locks` and `/shards`.
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use axum::http::Uri;
 
-use crate::api::query::{Parameters, bad_request, query_pairs, read_owner, read_switch};
+use crate::api::query::{Parameters, bad_request, query_pairs, read_duration, read_owner, read_switch};
 use crate::api::refusal::Refusal;
 use crate::ids::Revision;
-use crate::input::{FaultPhrase, HumanDuration, parse_duration};
 use crate::locks::{
     INDEXES_MAX, ListParameters, ListVersion, Owner, Process, RequestKind, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX,
     VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN,
@@ -115,10 +113,4 @@ fn read_indexes(text: &str, of: u16) -> Result<BTreeSet<u16>, String> {
     Some(all)
         .filter(|all| all.len() <= INDEXES_MAX)
         .ok_or_else(|| format!("has more than {INDEXES_MAX} indexes, the maximum"))
-}
-
-fn read_duration(text: &str, allowed: RangeInclusive<Duration>) -> Result<Duration, FaultPhrase> {
-    Some(parse_duration(text)?).filter(|duration| allowed.contains(duration)).ok_or_else(|| {
-        format!("must be from {} to {}", HumanDuration(*allowed.start()), HumanDuration(*allowed.end())).into()
-    })
 }

@@ -1,0 +1,70 @@
+//! The drain of a planned stop: `/leader` answers 503, but the command or an owner may finish its work.
+//!
+//! That work still acts on the term. So the lock renews the right and reports a loss exactly as it does for a leader.
+//! Whatever would stop a leader ends the drain for good, except for the health of an application that is shutting down.
+
+use std::time::Duration;
+
+use super::Leadership;
+use super::state::{CandidateState, StandDownStep, StandingDown};
+use crate::election::reason::Reason;
+use crate::election::view::OwnerDrain;
+use crate::time::{ClockReading, Instant};
+use crate::timings::RELEASE_RESERVE;
+
+impl Leadership {
+    /// Call this before each voluntary step-down, and also if one is under way.
+    pub(super) fn on_step_down(&mut self, now: ClockReading, reason: Reason) {
+        if reason.is_planned() {
+            let has_work = self.has_owners || self.work_can_drain();
+            self.drain_began = self.drain_began.or((has_work && self.lead().is_some()).then_some(now.boot));
+        } else if reason != Reason::AppUnhealthy {
+            self.drain_began = None;
+        }
+    }
+
+    pub(in crate::election) const fn on_owner_asked(&mut self) {
+        self.has_owners = true;
+    }
+
+    /// The candidate goes on standing down, but nothing may act any more.
+    pub(super) fn lose_in_drain(&mut self, now: ClockReading) {
+        if let Some(right) = &mut self.right {
+            right.until = right.until.at_most(now.boot);
+        }
+        self.drain_began = None;
+    }
+
+    pub(super) fn end_drain_if_done(&mut self) {
+        if !self.awaits_owner() && !self.work_can_drain() {
+            self.drain_began = None;
+        }
+    }
+
+    fn awaits_owner(&self) -> bool {
+        let CandidateState::StandingDown(StandingDown { step: StandDownStep::Settling { awaited, .. }, .. }) =
+            self.state
+        else {
+            return false;
+        };
+        self.has_owners && awaited.answers.is_some()
+    }
+
+    /// The end of a drain of this length. The release must still fit into the pod's grace period.
+    fn drain_end(&self, length: Duration) -> Option<Instant> {
+        let end = self.drain_began?.after(length);
+        Some(self.ends_by.map_or(end, |pod_end| end.min(pod_end.before(RELEASE_RESERVE))))
+    }
+
+    /// When the command is killed at the latest. `None` if it has only the stop timeout.
+    pub(super) fn end_of_command_drain(&self) -> Option<Instant> {
+        let timings = &self.settings.timings;
+        Some(self.drain_end(timings.command_drain_time()?)?.max(self.drain_began?.after(timings.stop_time())))
+    }
+
+    pub(in crate::election) fn owner_drain(&self) -> Option<OwnerDrain> {
+        let began = self.drain_began.filter(|_| self.awaits_owner())?;
+        let until = self.right?.end().at_most(self.drain_end(self.settings.timings.drain_timeout())?);
+        Some(OwnerDrain { began, until })
+    }
+}
