@@ -76,7 +76,7 @@ help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart|shards (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test, faults)  DURATION=… SEED=… ONLY=… (faults, soak, fuzz)\n'
 	@printf '           LOCK=file|postgres|lease|etcd|queue (demo, simulate, faults)  POSTGRES=postgres|postgres-13…17 (demo, test, soak, faults)\n'
-	@printf '           WHAT=election|once|locks|shards SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors|deputies|slow|year LEAVE_OUT=… CONTROL=… (simulate)\n'
+	@printf '           WHAT=election|once|locks|shards SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors|deputies|slow|drains|year LEAVE_OUT=… CONTROL=… (simulate)\n'
 	@printf '           ARGS=… (demo, check, test, bench, bench-locks, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
 	@printf '\nMissing tools are fetched, and kept in ~/.cache/bellwether.\n'
 

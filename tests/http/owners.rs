@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use bellwether::election::{OwnerDrain, View};
 use futures_util::FutureExt as _;
 use serde_json::json;
 
 use crate::client::{Answer, Client};
-use crate::sidecar::{ME, Options, Sidecar, advance, leading, standby};
+use crate::sidecar::{ME, Options, Sidecar, advance, clock, leading, standby};
 
 const VALIDITY: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -78,6 +79,50 @@ async fn the_release_waits_for_the_answer_of_an_owner_until_that_owner_gives_it_
     assert!(settled.as_mut().now_or_never().is_none(), "a still relies on its answer");
     sidecar.give_back("a").await?;
     assert!(settled.now_or_never().is_some());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_planned_stop_waits_for_the_acting_owner_while_it_keeps_asking() -> Result<()> {
+    for ending in ["gives back", "dies", "takes too long"] {
+        let sidecar = Sidecar::showing(leading()).await?;
+        let time_of = async |query: &str| {
+            let answer = sidecar.get(&format!("/leader?owner={query}")).await?;
+            assert_eq!(answer.status, 503);
+            anyhow::Ok(answer.json()["stopping_for_ms"].as_u64())
+        };
+        assert_eq!(sidecar.status_of("a").await?, 200);
+        let owner_drain = leading().lead.map(|lead| OwnerDrain { began: clock().boot, until: lead.until });
+        sidecar.publish(View { owner_drain, ..standby() });
+        let mut settled = std::pin::pin!(sidecar.shared.promises().settled());
+        assert_eq!((time_of("a").await?, time_of("b&stop_within=1m").await?), (None, None));
+        for _ in 0..4 {
+            assert_eq!(time_of("a&stop_within=1m").await?, Some(1000));
+            advance(VALIDITY / 2);
+            assert!(settled.as_mut().now_or_never().is_none());
+        }
+        match ending {
+            "gives back" => sidecar.give_back("a").await?,
+            "dies" => advance(VALIDITY / 2),
+            _ => {
+                assert_eq!(time_of("a&stop_within=2700ms").await?, Some(700));
+                advance(MILLISECOND * 700);
+            }
+        }
+        assert_eq!(time_of("a&stop_within=1m").await?, None, "{ending}");
+        settled.await;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn stop_within_is_refused_without_an_owner_or_out_of_range() -> Result<()> {
+    let sidecar = Sidecar::showing(leading()).await?;
+    for query in ["stop_within=5s", "owner=a&stop_within=2h", "owner=a&stop_within=soon"] {
+        let answer = sidecar.get(&format!("/leader?{query}")).await?;
+        assert_eq!(answer.status, 400, "{query}");
+        assert!(answer.json()["error"].as_str().is_some_and(|error| error.starts_with("stop_within")), "{query}");
+    }
     Ok(())
 }
 

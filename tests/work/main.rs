@@ -11,6 +11,7 @@ mod hooks;
 mod kills_and_freezes;
 mod lock;
 mod lock_layouts;
+mod planned_stops;
 mod scene;
 mod stops;
 mod terminal;

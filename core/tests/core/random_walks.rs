@@ -39,6 +39,7 @@ struct Working {
     /// When the work has ended at the latest, even if a process is frozen.
     gone_by: Instant,
     stopping: bool,
+    is_draining: bool,
 }
 
 struct Walk {
@@ -229,7 +230,7 @@ impl Walk {
 
     fn work_moves(&mut self) {
         let Some(working) = &self.promised.work else { return };
-        let (id, stopping) = (working.id, working.stopping);
+        let (id, stopping) = (working.id, working.stopping || working.is_draining);
         if stopping {
             self.promised.work = None;
             self.scene.event(Event::WorkStopped { id });
@@ -309,7 +310,13 @@ impl Walk {
         for order in std::mem::take(&mut self.scene.orders) {
             match (order, &mut self.promised.work) {
                 (Effect::StartWork { id, term, until }, none @ None) => {
-                    *none = Some(Working { id, token: term.token, gone_by: until.boot().after(G), stopping: false });
+                    *none = Some(Working {
+                        id,
+                        token: term.token,
+                        gone_by: until.boot().after(G),
+                        stopping: false,
+                        is_draining: false,
+                    });
                 }
                 (Effect::ExtendWork { id, until }, Some(working)) if id == working.id && !working.stopping => {
                     working.gone_by = until.boot().after(G);
@@ -318,6 +325,9 @@ impl Walk {
                     assert!(kill_at <= working.gone_by && kill_at <= now.after(G));
                     working.gone_by = kill_at;
                     working.stopping = true;
+                }
+                (Effect::DrainWork { id, .. }, Some(working)) if id == working.id && !working.stopping => {
+                    working.is_draining = true;
                 }
                 (order, _) => panic!("{order:?} out of order"),
             }
@@ -343,7 +353,7 @@ impl Walk {
         for _ in 0..120 {
             self.scene.live(Duration::from_secs(1));
             self.settle();
-            if self.promised.work.as_ref().is_some_and(|working| working.stopping) {
+            if self.promised.work.as_ref().is_some_and(|working| working.stopping || working.is_draining) {
                 self.work_moves();
             }
             self.look();

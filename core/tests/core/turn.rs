@@ -20,7 +20,9 @@ fn part(effect: &Effect) -> Option<TurnPart> {
         Effect::Etcd(EtcdEffect::Request(_) | EtcdEffect::KeepAlive { .. } | EtcdEffect::Watch { .. }) => {
             Some(TurnPart::Lock)
         }
-        Effect::StartWork { .. } | Effect::ExtendWork { .. } | Effect::StopWork { .. } => Some(TurnPart::Work),
+        Effect::StartWork { .. } | Effect::ExtendWork { .. } | Effect::DrainWork { .. } | Effect::StopWork { .. } => {
+            Some(TurnPart::Work)
+        }
         Effect::Remember(_) => Some(TurnPart::Memory),
         Effect::Publish(_) => Some(TurnPart::Label),
         _ => None,

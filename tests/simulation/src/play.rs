@@ -30,6 +30,9 @@ fn play<S: Store>(scenario: &Scenario) -> RunOutcome {
     if scenario.profile == FaultProfile::Slow {
         return World::<S>::play_slow_store(scenario);
     }
+    if scenario.profile == FaultProfile::Drains {
+        return World::<S>::play_drains(scenario);
+    }
     let has_deputies = scenario.profile == Deputies;
     let profile =
         if has_deputies { other_profile(scenario, "weather of deputies", Deputies) } else { scenario.profile };
@@ -39,6 +42,7 @@ fn play<S: Store>(scenario: &Scenario) -> RunOutcome {
     if profile != scenario.profile {
         world.note(format!("the other faults are those of {}", name_of(&profile)));
     }
+    world.add_owners(scenario);
     if has_successors {
         world.add_succession(scenario);
     }
@@ -51,12 +55,10 @@ fn play<S: Store>(scenario: &Scenario) -> RunOutcome {
 /// The profile to whose faults `adding` adds its own. `purpose` is mixed into the seed. With another text, the kept seeds
 /// would play other faults.
 fn other_profile(scenario: &Scenario, purpose: &str, adding: FaultProfile) -> FaultProfile {
+    use FaultProfile::{Deputies, Drains, Overload, Slow, Updates};
     let mut others = scenario.lock.profiles();
-    // `updates`, `overload` and `slow` limit the number of handovers, or the time without a leader.
-    others.retain(|profile| {
-        ![adding, FaultProfile::Deputies, FaultProfile::Updates, FaultProfile::Overload, FaultProfile::Slow]
-            .contains(profile)
-    });
+    // The last four limit the number of handovers, or the time without a leader.
+    others.retain(|profile| ![adding, Deputies, Updates, Overload, Slow, Drains].contains(profile));
     SeededRandom::of(scenario.seed, purpose).pick(&others)
 }
 

@@ -125,6 +125,8 @@ pub enum FaultProfile {
     Deputies,
     /// No other fault than that every response is late. The work must go on.
     Slow,
+    /// Planned stops that outlast a lease, and the loss of the store or the sidecar in the middle of them.
+    Drains,
     /// Only for jobs: a year of one crontab, with two changes of the clock.
     Year,
 }

@@ -337,7 +337,10 @@ impl CandidateTest {
                 Effect::Etcd(EtcdEffect::Unwatch(watch)) => self.watches.retain(|open| open.id != watch),
                 Effect::SettleAnswers(id) => self.settling.push(id),
                 Effect::Publish(publication) => self.publications.push(publication),
-                Effect::StartWork { .. } | Effect::ExtendWork { .. } | Effect::StopWork { .. } => {
+                Effect::StartWork { .. }
+                | Effect::ExtendWork { .. }
+                | Effect::DrainWork { .. }
+                | Effect::StopWork { .. } => {
                     self.orders.push(effect);
                 }
                 Effect::Record(effect) => unreachable!("the lock is in etcd, but {effect:?} is for a Lease"),

@@ -8,8 +8,8 @@ use bellwether_core::protections::Protection;
 use super::{Batch, FailedRun};
 use crate::Control::{self, Core, VersionWithout};
 use crate::FaultProfile::{
-    self, Copies, Deputies, Fading, Failovers, Handovers, OldRevokes, Operators, Overload, Restarts, Slow, Storm,
-    Successors, Updates,
+    self, Copies, Deputies, Drains, Fading, Failovers, Handovers, OldRevokes, Operators, Overload, Restarts, Slow,
+    Storm, Successors, Updates,
 };
 use crate::Lock::{self, Etcd, File, Lease, Postgres, Queue};
 use crate::Simulated::{self, Election, Locks, Once, Shards};
@@ -101,6 +101,12 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Etcd, Core(Protection::NoLateResponses), Slow, 0..200),
     trial(Lease, Core(Protection::NoLateResponses), Slow, 0..200),
     trial(Postgres, Core(Protection::NoLateResponses), Slow, 0..200),
+    trial(Etcd, Core(Protection::NoRenewalInDrain), Drains, 0..200),
+    trial(Lease, Core(Protection::NoRenewalInDrain), Drains, 0..200),
+    trial(Etcd, Core(Protection::NoPromiseInDrain), Drains, 0..200),
+    trial(Lease, Core(Protection::NoPromiseInDrain), Drains, 0..200),
+    trial(Etcd, Core(Protection::NoOwnerDrain), Drains, 0..200),
+    trial(Lease, Core(Protection::NoOwnerDrain), Drains, 0..200),
     trial(Lease, Core(Protection::NoLateWrites), Overload, 0..200),
     trial(Lease, Core(Protection::NoGivingUp), Overload, 0..200),
     trial(Lease, Core(Protection::NoRetryLimit), Overload, 0..200),
@@ -281,6 +287,7 @@ impl FailedRun {
             // These protections are there for progress. They do not prevent two leaders.
             (Overload, _) => &["the_election_goes_on", "requests_are_paced"],
             (Slow, _) => &["a_slow_store_costs_only_time"],
+            (_, Some(Core(Protection::NoRenewalInDrain))) => &["a_planned_stop_waits_for_the_work"],
             (Updates, _) => &["an_update_hands_over_twice_at_most"],
             (_, Some(Core(Protection::HandoverToEqual))) => &["priority_hands_over_only_upwards"],
             (_, Some(Core(Protection::AnyDeletionCounts))) => &["only_a_deleted_lock_counts_as_deleted"],

@@ -307,9 +307,11 @@ impl<S: Store> World<S> {
                 let most = if self.random.once_in(SLOW_ANSWER_ONE_IN) { SLOW_ANSWER_MAX } else { Duration::ZERO };
                 let later = self.random.nanos(Duration::ZERO, most);
                 self.after(later, WorldEvent::Settles { node, life, op });
+                self.owner_asks(node);
             }
             Effect::StartWork { id, term, until } => self.starts_work(node, id, term, until),
             Effect::ExtendWork { id, until } => self.extends_work(node, id, until),
+            Effect::DrainWork { id, kill_at } => self.drains_work(node, id, kill_at),
             Effect::StopWork { id, kill_at } => self.stops_work(node, id, kill_at),
             Effect::Remember(memory) => self.remembers(node, memory),
             Effect::Forget => self.nodes[node].kept = None,
@@ -341,7 +343,11 @@ impl<S: Store> World<S> {
         if let Some(pause) = it.pause {
             return self.at(pause.until + 1, WorldEvent::Settles { node, life, op });
         }
-        match process.promised.filter(|promised| *promised > it.clock.reading(self.now).boot) {
+        match process
+            .promised
+            .max(process.acting.promised())
+            .filter(|promised| *promised > it.clock.reading(self.now).boot)
+        {
             Some(promised) => {
                 let at = it.clock.true_time(promised);
                 let late = self.random.nanos(Duration::ZERO, Duration::from_millis(2));

@@ -41,6 +41,11 @@ enum GuardianPhase {
         ends: u64,
         kill_at: Instant,
     },
+    /// The same in a planned stop, which lasts only while `until` is moved in time.
+    Draining {
+        ends: u64,
+        kill_at: Instant,
+    },
     /// The command was stopped, or did not start in time.
     CutShort,
     /// The command has ended by itself, and the candidate was notified.
@@ -82,7 +87,7 @@ impl Guardian {
     /// Whether the command exists, or a part of it.
     pub(crate) const fn is_alive(&self) -> bool {
         match self.phase {
-            GuardianPhase::Running | GuardianPhase::Stopping { .. } => true,
+            GuardianPhase::Running | GuardianPhase::Stopping { .. } | GuardianPhase::Draining { .. } => true,
             GuardianPhase::Waiting { .. } | GuardianPhase::CutShort | GuardianPhase::Ended => false,
         }
     }
@@ -106,6 +111,16 @@ impl Guardian {
         self.begins_to_stop(at, kill_at);
     }
 
+    /// The same in a planned stop.
+    pub(crate) fn drain(&mut self, at: GuardianInstant, kill_at: Instant) {
+        self.told_to_stop = true;
+        match &mut self.phase {
+            GuardianPhase::Running => self.phase = GuardianPhase::Draining { ends: at.now + at.takes, kill_at },
+            GuardianPhase::Draining { kill_at: before, .. } => *before = kill_at.min(*before),
+            _ => self.begins_to_stop(at, kill_at),
+        }
+    }
+
     /// The candidate's process is gone.
     pub(crate) fn orphan(&mut self, at: GuardianInstant) {
         self.is_orphan = true;
@@ -117,6 +132,9 @@ impl Guardian {
         match &mut self.phase {
             GuardianPhase::Waiting { .. } => self.phase = GuardianPhase::CutShort,
             GuardianPhase::Running => self.phase = GuardianPhase::Stopping { ends: at.now + at.takes, kill_at },
+            GuardianPhase::Draining { ends, kill_at: before } => {
+                self.phase = GuardianPhase::Stopping { ends: *ends, kill_at: kill_at.min(*before) };
+            }
             GuardianPhase::Stopping { kill_at: before, .. } => *before = kill_at.min(*before),
             GuardianPhase::CutShort | GuardianPhase::Ended => {}
         }
@@ -138,18 +156,21 @@ impl Guardian {
                 self.phase =
                     if self.until.passed(at.reading) { GuardianPhase::CutShort } else { GuardianPhase::Running };
             }
-            GuardianPhase::Running if self.until.passed(at.reading) => {
+            GuardianPhase::Running | GuardianPhase::Draining { .. } if self.until.passed(at.reading) => {
                 let jumped = self.until.clock_jumped(at.reading);
                 // The boot clock stood still for an unknown time, so the command has no time left.
                 let kill_at = if jumped { at.reading.boot } else { at.reading.boot.after(self.stop_time) };
                 self.begins_to_stop(at, kill_at);
             }
-            GuardianPhase::Stopping { ends, kill_at } if at.now >= ends || at.reading.boot >= kill_at => {
+            GuardianPhase::Stopping { ends, kill_at } | GuardianPhase::Draining { ends, kill_at }
+                if at.now >= ends || at.reading.boot >= kill_at =>
+            {
                 self.phase = GuardianPhase::CutShort;
             }
             GuardianPhase::Waiting { .. }
             | GuardianPhase::Running
             | GuardianPhase::Stopping { .. }
+            | GuardianPhase::Draining { .. }
             | GuardianPhase::CutShort
             | GuardianPhase::Ended => {}
         }
@@ -165,11 +186,12 @@ impl Guardian {
     }
 
     /// When the guardian next looks at the clocks by itself, in true time and on the boot clock.
-    pub(crate) const fn wakes_at(&self) -> (Option<u64>, Option<Instant>) {
+    pub(crate) fn wakes_at(&self) -> (Option<u64>, Option<Instant>) {
         match self.phase {
             GuardianPhase::Waiting { starts } => (Some(starts), None),
             GuardianPhase::Running => (None, Some(self.until.boot())),
             GuardianPhase::Stopping { ends, kill_at } => (Some(ends), Some(kill_at)),
+            GuardianPhase::Draining { ends, kill_at } => (Some(ends), Some(kill_at.min(self.until.boot()))),
             GuardianPhase::CutShort | GuardianPhase::Ended => (None, None),
         }
     }

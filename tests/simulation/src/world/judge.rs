@@ -112,6 +112,13 @@ impl<F: LockFacts> Judge<F> {
             self.answering.extend(it.answers(now).map(|term| Answering { node, life: it.life, term }));
         }
         self.at_most_one_leader_answers()?;
+        for (node, it) in nodes.iter_mut().enumerate() {
+            let Some((term, until)) = it.prolong(now) else { continue };
+            let by = Answering { node, life: it.life, term };
+            if self.facts.leader_kind(by) != LeaderKind::Superseded {
+                self.record_promise(now, Promise { by, until, is_void: false });
+            }
+        }
         for place in 0..self.answering.len() {
             let one = self.answering[place];
             match self.facts.leader_kind(one) {

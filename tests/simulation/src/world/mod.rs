@@ -2,6 +2,7 @@
 
 mod application;
 mod deputies;
+mod drains;
 mod driver;
 mod faults;
 mod folder;
@@ -33,7 +34,7 @@ pub(crate) use store::{Outage, Store, StoreFault};
 
 use crate::agenda::Agenda;
 use crate::random::SeededRandom;
-use crate::{Control, RunOutcome, RunTally, Scenario, Violation, panics, trace};
+use crate::{Control, FaultProfile, RunOutcome, RunTally, Scenario, Violation, panics, trace};
 use deputies::{Deputies, DeputyEvent};
 use succession::{HandoverFault, PodFault, Succession};
 
@@ -131,6 +132,10 @@ pub(crate) enum WorldEvent<E> {
     AppRecovers {
         node: usize,
     },
+    /// An owner that finishes its work sends its next request.
+    OwnerAsks {
+        node: usize,
+    },
     /// Nothing happens, but all candidates are checked.
     Look,
 }
@@ -200,6 +205,21 @@ impl<S: Store> World<S> {
             trace: Vec::new(),
             traces_turns: scenario.traces_turns,
         }
+    }
+
+    /// The machines and the store of a storm, for a profile that causes its own faults.
+    fn without_faults(scenario: &Scenario) -> Self {
+        let storm = Scenario { profile: FaultProfile::Storm, ..scenario.clone() };
+        let drawn = S::world(&storm);
+        let (left_out, bare) =
+            ((0..drawn.tally.faults_planned).collect(), storm.bare || drawn.store.has_other_programs());
+        let mut world = S::world(&Scenario { left_out, bare, ..storm });
+        world.store.calm_network();
+        world
+    }
+
+    fn longest_lease(&self) -> Duration {
+        self.nodes.iter().map(|node| node.timings.lease_ttl()).max().unwrap_or_default()
     }
 
     pub(crate) fn schedule_faults(&mut self, plan: Vec<PlannedFault<S::Fault>>, left_out: &[usize]) {
@@ -299,6 +319,7 @@ impl<S: Store> World<S> {
             WorldEvent::AppChecked { node, life } => self.application_is_checked(node, life),
             WorldEvent::HealthArrives { node, life } => self.health_arrives(node, life),
             WorldEvent::AppRecovers { node } => self.application_recovers(node),
+            WorldEvent::OwnerAsks { node } => self.owner_asks(node),
             WorldEvent::Look => {}
         }
     }

@@ -1,13 +1,16 @@
 //! One machine: a candidate, its clocks, and the state of its driver.
 
 use std::collections::VecDeque;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use bellwether_core::election::{
     AppHealth, AppHealthCheck, Candidate, Event, LockCheck, Memory, NotLeading, PublicState, Recovery, Settings, View,
 };
 use bellwether_core::ids::{Epoch, Identity, Nonce, Revision, Term};
+use bellwether_core::locks::Owner;
 use bellwether_core::named::Named as _;
+use bellwether_core::owners::ActingOwner;
 use bellwether_core::time::Instant;
 use bellwether_core::timings::Timings;
 
@@ -16,6 +19,8 @@ use crate::clock::{MachineClock, nanos};
 
 /// The driver's loop runs at least this often.
 const TURN_INTERVAL_MAX: Duration = Duration::from_secs(1);
+
+static OWNER: LazyLock<Owner> = LazyLock::new(|| Owner::parse("app").expect("letters are an id"));
 
 /// A machine, whether its process runs or not.
 #[derive(Debug)]
@@ -47,6 +52,10 @@ pub(crate) struct Node {
     pub(crate) guards_at: u64,
     /// Until when a command may exist that did not end in time because the guest was stopped.
     pub(crate) guest_excused_until: u64,
+    /// Present if its application names an owner, whose work goes on for as long as a planned stop allows.
+    pub(super) stop_within: Option<Duration>,
+    /// How long its command takes to end in a planned stop. `None`: a random time.
+    pub(super) drain_takes: Option<Duration>,
     /// For how many reasons its application is unhealthy.
     pub(crate) ills: u32,
     /// Its pod was removed, or is about to end: no process starts.
@@ -136,6 +145,7 @@ pub(crate) struct NodeProcess {
     pub(crate) timer: u64,
     /// When the last answer expires that was given out, on the machine's own boot clock.
     pub(crate) promised: Option<Instant>,
+    pub(super) acting: ActingOwner,
     /// The highest revision that it knows.
     pub(crate) heard: Revision,
     /// Distinguishes this process from all others.
@@ -180,6 +190,8 @@ impl Node {
             guardians: Vec::new(),
             guards_at: 0,
             guest_excused_until: 0,
+            stop_within: None,
+            drain_takes: None,
             ills: 0,
             is_away: false,
             dies_at_release: None,
@@ -195,11 +207,12 @@ impl Node {
             published: candidate.view().clone(),
             deadline: candidate.poll_timeout(),
             candidate,
-            inbox: VecDeque::new(),
+            inbox: self.stop_within.map(|_| Event::OwnerAsked).into_iter().collect(),
             turn: VecDeque::new(),
             turn_began: reading.boot,
             timer: 0,
             promised: None,
+            acting: ActingOwner::Nobody,
             heard: Revision(0),
             nonce,
             began: reading.boot,
@@ -343,7 +356,24 @@ impl Node {
         let Some(process) = &mut self.process else { return now };
         let valid_for = process.published.valid_for(reading, self.timings.answer_validity());
         process.promised = process.promised.max(Some(reading.boot.after(valid_for)));
+        if self.stop_within.is_some() {
+            assert!(
+                process.acting.grant(&OWNER, reading.boot, reading.boot.after(valid_for)),
+                "there is only one owner"
+            );
+        }
         now + self.clock.true_span(valid_for)
+    }
+
+    /// Its owner asks for time to stop. Returns the term in which it may finish its work, and until when, in true time.
+    pub(super) fn prolong(&mut self, now: u64) -> Option<(Term, u64)> {
+        let stop_within = self.stop_within.filter(|_| !self.is_stopped())?;
+        let process = self.process.as_mut()?;
+        let (drain, lead) = process.published.owner_drain.zip(process.published.draining)?;
+        let reading = self.clock.reading(now);
+        let time = drain.left(reading, stop_within).min(self.timings.answer_validity());
+        let may_finish = !time.is_zero() && process.acting.prolong(&OWNER, reading.boot, reading.boot.after(time));
+        may_finish.then(|| (lead.term, now + self.clock.true_span(time)))
     }
 
     /// When the right to answer ends by itself, in true time.
@@ -404,6 +434,7 @@ impl NodeProcess {
             | Event::WorkStopped { .. }
             | Event::Resign { .. }
             | Event::HandOver { .. }
+            | Event::OwnerAsked
             | Event::Worker(_)
             | Event::Heartbeat(_)
             | Event::Record(_) => {}

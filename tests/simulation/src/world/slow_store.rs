@@ -8,7 +8,7 @@ use bellwether_core::timings::Timings;
 
 use super::{MachineFault, Store, StoreFault, World, broken};
 use crate::random::SeededRandom;
-use crate::{FaultProfile, RunOutcome, Scenario};
+use crate::{RunOutcome, Scenario};
 
 /// Longer than any run.
 const FOR_GOOD: Duration = Duration::from_hours(1);
@@ -34,12 +34,7 @@ fn longest_delay(timings: &Timings, shortest_lease: Duration) -> Duration {
 
 impl<S: Store> World<S> {
     pub(crate) fn play_slow_store(scenario: &Scenario) -> RunOutcome {
-        let storm = Scenario { profile: FaultProfile::Storm, ..scenario.clone() };
-        let drawn = S::world(&storm);
-        let (left_out, bare) =
-            ((0..drawn.tally.faults_planned).collect(), storm.bare || drawn.store.has_other_programs());
-        let mut world = S::world(&Scenario { left_out, bare, ..storm });
-        world.store.calm_network();
+        let mut world = Self::without_faults(scenario);
         world.tally.faults_planned = 1;
         world.play_with(|world| {
             world.await_leader(Duration::ZERO);
@@ -73,10 +68,6 @@ impl<S: Store> World<S> {
         self.run_for(rest, |_| false);
         self.await_leader(self.longest_lease() * 2 + by * START_ROUND_TRIPS);
         self.watch_leader();
-    }
-
-    fn longest_lease(&self) -> Duration {
-        self.nodes.iter().map(|node| node.timings.lease_ttl()).max().unwrap_or_default()
     }
 
     fn await_leader(&mut self, wait_for_store: Duration) {

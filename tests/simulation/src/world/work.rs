@@ -53,6 +53,17 @@ impl<S: Store> World<S> {
         self.guards(node);
     }
 
+    pub(super) fn drains_work(&mut self, node: usize, id: OpId, kill_at: Instant) {
+        let it = &self.nodes[node];
+        let drawn = self.feature_random.nanos(Duration::ZERO, it.timings.drain_timeout());
+        let (life, takes) = (it.life, it.drain_takes.map_or(drawn, nanos));
+        let at = GuardianInstant { takes, ..self.moment(node) };
+        if let Some(guardian) = self.nodes[node].guardians.iter_mut().find(|it| it.life == life && it.id == id) {
+            guardian.drain(at, kill_at);
+        }
+        self.guards(node);
+    }
+
     /// The process of this life has ended. Its guardians notice it at once.
     pub(super) fn orphans_work(&mut self, node: usize) {
         let at = self.moment(node);

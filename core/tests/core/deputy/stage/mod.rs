@@ -385,7 +385,9 @@ impl Stage {
             Effect::Record(effect) => answer = self.store.carry_out_record(now, open, effect).map(Event::Record),
             Effect::Heartbeat(effect) => self.carry_out(replica, effect),
             Effect::SettleAnswers(id) => answer = Some(Event::AnswersSettled { id }),
-            Effect::StopWork { id, .. } if !it.has_slow_work => answer = Some(Event::WorkStopped { id }),
+            Effect::DrainWork { id, .. } | Effect::StopWork { id, .. } if !it.has_slow_work => {
+                answer = Some(Event::WorkStopped { id })
+            }
             Effect::Remember(memory) => it.memory = Some(memory),
             Effect::Forget => it.memory = None,
             _ => {}

@@ -162,6 +162,7 @@ impl Planner {
             FaultProfile::Restarts | FaultProfile::Copies => (ttl / 20, ttl / 2),
             FaultProfile::Overload
             | FaultProfile::Slow
+            | FaultProfile::Drains
             | FaultProfile::Failovers
             | FaultProfile::Successors
             | FaultProfile::Deputies
@@ -184,6 +185,7 @@ impl Planner {
             FaultProfile::Copies => self.drawn_from(&COPIES),
             FaultProfile::Overload
             | FaultProfile::Slow
+            | FaultProfile::Drains
             | FaultProfile::Failovers
             | FaultProfile::Successors
             | FaultProfile::Deputies

@@ -29,6 +29,7 @@ pub(super) fn plan_feature_faults(scenario: &Scenario, setup: &Setup) -> Vec<Pla
         | FaultProfile::Updates
         | FaultProfile::Overload
         | FaultProfile::Slow
+        | FaultProfile::Drains
         | FaultProfile::Failovers
         | FaultProfile::Successors
         | FaultProfile::Deputies

@@ -200,7 +200,9 @@ impl<S: Store> World<S> {
         let lease = self.nodes[0].timings.lease_ttl();
         self.note(format!("failover times and machines {each:?}, T {lease:?}, sessions {:?}", deputies.session_ttl));
         self.deputies = Some(deputies);
-        self.plan_episodes(scenario);
+        if scenario.profile == FaultProfile::Deputies {
+            self.plan_episodes(scenario);
+        }
     }
 
     pub(crate) const fn has_deputies(&self) -> bool {
