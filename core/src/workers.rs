@@ -40,6 +40,8 @@ pub enum WorkerLoss {
     Cancelled,
     /// It has stopped asking.
     Vanished,
+    /// It is the command of `bellwether exec`, which fails after each restart.
+    CommandFailing,
 }
 
 /// What the election must know about the workers.

@@ -41,6 +41,7 @@ does not stop bellwether.
 Exit codes:
   0      Bellwether shut down gracefully, or the command exited with 0.
   64     The configuration is invalid. Standard error lists each problem on its own line.
+  69     The command was stopped because it failed --command-health.
   70     The command was killed, because of a bug in Bellwether or because the command's watchdog
          process (bw-guardian) was killed.
   75     Bellwether could not start, but a retry may help. For example, a listen address is in use

@@ -31,6 +31,7 @@ const RUN: &[Line] = &[("http", "The address that serves /leader [default: local
 
 const EXEC: &[Line] = &[
     ("command", "The command to run only while this replica is the leader"),
+    ("command_health", "Stop the command if it fails this health check"),
     ("restart", "When to restart the command: never, on-failure or always"),
     ("drain_timeout", "The time limit of a planned stop [default: 10s]"),
 ];

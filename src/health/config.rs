@@ -40,7 +40,7 @@ impl fmt::Display for AppHealthConfig {
 /// How to probe the application.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeConfig {
-    /// `--app-health`
+    /// `--app-health` or `--command-health`
     pub target: ProbeTarget,
     /// `--app-health-interval`: from the start of one probe to the start of the next.
     pub interval: Duration,
@@ -82,6 +82,13 @@ pub enum ProbeTarget {
     Tcp(HostPort),
     /// `exec:command`
     Exec(String),
+    /// `exec:["program","argument"]`, which needs no shell.
+    Program {
+        /// A path, or a name to look for in `PATH`.
+        program: String,
+        /// Its arguments.
+        arguments: Vec<String>,
+    },
     /// `file:path?max-age=10s`
     File {
         /// The file.
@@ -98,6 +105,10 @@ impl fmt::Display for ProbeTarget {
             Self::Unix { socket, path } => write!(f, "unix:{}?path={path}", socket.display()),
             Self::Tcp(host) => write!(f, "tcp://{host}"),
             Self::Exec(command) => write!(f, "exec:{command}"),
+            Self::Program { program, arguments } => {
+                let words: serde_json::Value = [program].into_iter().chain(arguments).map(String::as_str).collect();
+                write!(f, "exec:{words}")
+            }
             Self::File { path, max_age: None } => write!(f, "file:{}", path.display()),
             Self::File { path, max_age: Some(age) } => {
                 write!(f, "file:{}?max-age={}", path.display(), HumanDuration(*age))

@@ -24,25 +24,30 @@ pub(super) struct CommandRunner {
 }
 
 impl CommandRunner {
+    /// As [`run_program`](Self::run_program), for a command line of the shell.
+    pub(super) async fn run(&mut self, line: &str) -> Result<(), ProbeFailure> {
+        self.run_program(SHELL, &["-c".to_owned(), line.to_owned()]).await
+    }
+
     /// Whether the command exits with 0. Dropping the future kills it.
     ///
     /// # Errors
     /// [`ProbeFailure::NotRunning`] if it ended in any other way. The command is all that is known of the application, so
     /// nothing more can be said.
-    pub(super) async fn run(&mut self, command: &str) -> Result<(), ProbeFailure> {
+    pub(super) async fn run_program(&mut self, program: &str, arguments: &[String]) -> Result<(), ProbeFailure> {
         ensure_none_hangs(&mut self.runs)?;
         let group = Arc::new(
-            ProcessGroup::start(command)
-                .map_err(|error| ProbeFailure::Unhealthy(format!("{SHELL} cannot be started: {error}")))?,
+            ProcessGroup::start(program, arguments)
+                .map_err(|error| ProbeFailure::Unhealthy(format!("{program} cannot be started: {error}")))?,
         );
         let _kill_when_dropped = KillOnDrop(Arc::clone(&group));
         self.runs.spawn_blocking(move || group.wait());
         let ended = self.runs.join_next().await.expect("it was begun just now");
         match ended.map_err(io::Error::other).and_then(|ended| ended) {
             Ok(WaitStatus::Exited(_, 0)) => Ok(()),
-            Ok(WaitStatus::Exited(_, code)) => Err(ProbeFailure::NotRunning(format!("the command exited with {code}"))),
-            Ok(other) => Err(ProbeFailure::NotRunning(format!("the command ended: {other:?}"))),
-            Err(error) => Err(ProbeFailure::Unhealthy(format!("the command cannot be waited for: {error}"))),
+            Ok(WaitStatus::Exited(_, code)) => Err(ProbeFailure::NotRunning(format!("the probe exited with {code}"))),
+            Ok(other) => Err(ProbeFailure::NotRunning(format!("the probe ended: {other:?}"))),
+            Err(error) => Err(ProbeFailure::Unhealthy(format!("the probe cannot be waited for: {error}"))),
         }
     }
 }
@@ -56,9 +61,9 @@ struct ProcessGroup {
 }
 
 impl ProcessGroup {
-    fn start(command: &str) -> io::Result<Self> {
-        let child = prepare_child(&mut Command::new(SHELL))
-            .args(["-c", command])
+    fn start(program: &str, arguments: &[String]) -> io::Result<Self> {
+        let child = prepare_child(&mut Command::new(program))
+            .args(arguments)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -154,7 +159,7 @@ mod tests {
         let mut commands = CommandRunner::default();
         assert_eq!(commands.run("true").await, Ok(()));
         let failed = commands.run("exit 3").await.expect_err("it exits with 3");
-        assert_eq!(failed, ProbeFailure::NotRunning("the command exited with 3".into()));
+        assert_eq!(failed, ProbeFailure::NotRunning("the probe exited with 3".into()));
         assert!(commands.run("kill -9 $$").await.expect_err("it is killed").is_not_running());
         assert_eq!(commands.run("test 1 -lt 2 && true").await, Ok(()));
     }

@@ -1,10 +1,12 @@
 //! Whether the application is healthy and, while this process stops, whether the application has ended.
 //!
 //! One task probes the application at an interval, or follows the state of its pod. The driver gets only changes: a new
-//! judgement and, after this process was told to stop, the end of the application.
+//! judgement and, after this process was told to stop, the end of the application. `command.rs` uses the same probes
+//! for the command of `bellwether exec`.
 
 mod check;
 mod clients;
+mod command;
 mod condition;
 mod config;
 mod connect;
@@ -28,6 +30,7 @@ use tokio::task::{JoinError, JoinSet};
 use tracing::{debug, info, warn};
 
 pub use self::check::check_application;
+pub use self::command::CommandProbes;
 pub use self::config::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, ProbeTarget, Thresholds};
 use crate::clock;
 use crate::election::{AppHealth, PodCondition};

@@ -46,6 +46,7 @@ impl Prober {
             ProbeTarget::Unix { socket, path } => http::get(connect_unix(socket).await?, "localhost", path).await,
             ProbeTarget::Tcp(host) => self.names.connect(host).await.map(drop),
             ProbeTarget::Exec(command) => self.commands.run(command).await,
+            ProbeTarget::Program { program, arguments } => self.commands.run_program(program, arguments).await,
             ProbeTarget::File { path, max_age } => self.checks.check(path, *max_age).await,
         }
     }

@@ -1,13 +1,15 @@
-//! `--app-health`: how to check the application's health, and how many answers in a row change the judgement.
+//! `--app-health` and `--command-health`: how to check the health, and how many answers in a row change the judgement.
 
 use std::path::Path;
 use std::time::Duration;
 
+use super::environment::ProcessEnvironment;
 use super::listen::check_socket_path;
 use super::pod_health::{is_pod, parse_pod};
+use super::work::CommandFlags;
 use crate::health::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, ProbeTarget, Thresholds};
 use crate::input::{
-    FaultPhrase, Faults, Flag, Flags as _, HumanDuration, Takes, clean, flags, parse_duration, whole_number,
+    FaultPhrase, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, clean, flags, parse_duration, whole_number,
 };
 use crate::work::SHELL;
 use hyper::Uri;
@@ -34,10 +36,11 @@ flags! {
     pub struct AppHealthFlags under "Application health check" {
         /// Lead only while the application passes this health check. http://<host>:<port>/<path> and
         /// unix:<socket>?path=/<path> need an HTTP status from 200 to 399. tcp://<host>:<port> must accept a
-        /// connection. exec:<command> runs in /bin/sh and must exit with 0. file:<path>?max-age=10s needs a file no
+        /// connection. exec:<command> runs in /bin/sh and must exit with 0, and exec:["program","argument"] needs no
+        /// shell. file:<path>?max-age=10s needs a file no
         /// older than max-age. In Kubernetes, pod requires the pod's containers to be running, and prefers ready pods
         /// as the next leader. pod?prefer-ready=false drops that preference, and pod?ready=true requires readiness.
-        /// pod?containers=app,worker checks only these containers. With pod, leave out the other health check flags
+        /// pod?containers=app,worker checks only these containers. The other health check flags do not apply to pod
         /// [default: no check]
         app_health: Flag<String> = Takes::text("TARGET"),
         probes: ProbeFlags,
@@ -46,7 +49,7 @@ flags! {
 
 flags! {
     pub struct ProbeFlags {
-        /// The time between probes of --app-health [default: 2s]
+        /// The time between health probes [default: 2s]
         app_health_interval: Flag<Duration> = Takes::duration(),
         /// The timeout of one health probe, at most --app-health-interval [default: 1s]
         app_health_timeout: Flag<Duration> = Takes::duration(),
@@ -60,32 +63,51 @@ flags! {
     }
 }
 
-/// `None`: the application's health is not checked, or a fault was added. `of_pod` returns the configuration for this
-/// sidecar's pod.
-pub(super) fn parse_app_health(
+/// The checks of the application and of the command. `None`: there is no such check, or a fault was added. `of_pod`
+/// returns the configuration for this sidecar's pod.
+pub(super) fn parse_health(
     flags: &AppHealthFlags,
+    command: Option<&CommandFlags>,
+    environment: &ProcessEnvironment,
     of_pod: impl FnOnce(PodOptions, &mut Faults) -> Option<PodHealthConfig>,
     faults: &mut Faults,
-) -> Option<AppHealthConfig> {
-    // The text of a command is used unchanged.
-    match flags.app_health.exact_text().map(|text| if text.starts_with("exec:") { text } else { clean(text) }) {
-        Some(text) if is_pod(text) => {
-            let options = faults.parsed(&flags.app_health, text, parse_pod);
-            let why = "is for probes, but --app-health pod reads the pod's status instead; leave it out";
-            refuse_probe_settings(flags, why, faults);
-            of_pod(options.unwrap_or_default(), faults).map(AppHealthConfig::Pod)
-        }
-        Some(text) => parse_probe(text, flags, faults).map(AppHealthConfig::Probed),
-        None => {
-            refuse_probe_settings(flags, "is set without --app-health; set --app-health too, or leave it out", faults);
-            None
-        }
+) -> (Option<AppHealthConfig>, Option<ProbeConfig>) {
+    let pod = target_text(&flags.app_health).filter(|text| is_pod(text));
+    let pod_options = pod.map(|text| faults.parsed(&flags.app_health, text, parse_pod).unwrap_or_default());
+    let probed = [pod.is_none().then_some(&*flags.app_health), command.map(|it| &*it.health.command_health)];
+    let targets = probed.map(|flag| {
+        let (flag, text) = flag.zip(flag.and_then(target_text))?;
+        Some(faults.parsed(flag, text, |text| parse_target(text, Path::new(SHELL).exists())))
+    });
+    if command.is_none() && environment.has_command_health && !environment.has_term {
+        faults.warn("BELLWETHER_COMMAND_HEALTH: has an effect only on bellwether exec".into());
     }
+    let [of_app, of_command] = if targets.iter().any(Option::is_some) {
+        let probe = parse_probe_settings(&flags.probes, faults);
+        targets.map(|target| target.flatten().zip(probe.as_ref()).map(|(target, probe)| probe(target)))
+    } else {
+        let why = match (pod, command) {
+            (Some(_), _) => "is for probes, but --app-health pod reads the pod's status instead; leave it out",
+            (None, None) => "is set without --app-health; set --app-health too, or leave it out",
+            (None, Some(_)) => "is set without --command-health or --app-health; set one of them too, or leave it out",
+        };
+        refuse_probe_settings(&flags.probes, why, environment, faults);
+        [None, None]
+    };
+    let of_pod = pod_options.and_then(|options| of_pod(options, faults)).map(AppHealthConfig::Pod);
+    (of_pod.or(of_app.map(AppHealthConfig::Probed)), of_command)
 }
 
-fn parse_probe(text: &str, flags: &AppHealthFlags, faults: &mut Faults) -> Option<ProbeConfig> {
-    let target = faults.parsed(&flags.app_health, text, |text| parse_target(text, Path::new(SHELL).exists()));
-    let flags = &flags.probes;
+/// The text of a command is used unchanged.
+fn target_text(flag: &Setting) -> Option<&str> {
+    flag.exact_text().map(|text| if text.starts_with("exec:") { text } else { clean(text) })
+}
+
+/// Returns a function that adds these settings to a target.
+fn parse_probe_settings(
+    flags: &ProbeFlags,
+    faults: &mut Faults,
+) -> Option<impl Fn(ProbeTarget) -> ProbeConfig + use<>> {
     let mut duration = |flag: &Flag<Duration>, default, least, most| {
         let value = faults.read_or(flag, default)?;
         if !(least..=most).contains(&value) {
@@ -111,12 +133,14 @@ fn parse_probe(text: &str, flags: &AppHealthFlags, faults: &mut Faults) -> Optio
         faults.refuse(&[&flags.app_health_timeout, &flags.app_health_interval], &why);
     }
     let thresholds = Thresholds { failures: failures?, successes: successes?, start_grace: start_grace? };
-    Some(ProbeConfig { target: target?, interval, timeout, thresholds })
+    Some(move |target| ProbeConfig { target, interval, timeout, thresholds })
 }
 
 /// Refuses the settings of probes, because nothing is probed.
-fn refuse_probe_settings(flags: &AppHealthFlags, why: &str, faults: &mut Faults) {
-    for flag in flags.probes.settings() {
+fn refuse_probe_settings(flags: &ProbeFlags, why: &str, environment: &ProcessEnvironment, faults: &mut Faults) {
+    // Below or beside `bellwether exec`, the variables may be meant for its --command-health.
+    let may_be_inherited = environment.has_term || environment.has_command_health;
+    for flag in flags.settings().into_iter().filter(|flag| flag.is_typed() || !may_be_inherited) {
         faults.refuse_if_set(&[flag], why);
     }
 }
@@ -128,15 +152,10 @@ fn parse_count(text: &str) -> Result<u32, FaultPhrase> {
 
 fn parse_target(text: &str, shell: bool) -> Result<ProbeTarget, FaultPhrase> {
     if let Some(command) = text.strip_prefix("exec:") {
-        return match command.trim() {
-            "" => Err("has no command; write for example exec:pg_isready".into()),
-            _ if !shell => Err(format!(
-                "needs {SHELL}, which does not exist here: the command runs where bellwether runs, not in the \
-                 application's container; use http://, tcp://, unix: or file:"
-            )
-            .into()),
-            _ => Ok(ProbeTarget::Exec(command.to_owned())),
-        };
+        return parse_exec(command, shell);
+    }
+    if is_pod(text) {
+        return Err("is only for --app-health; probe the command with http://, tcp://, unix:, exec: or file:".into());
     }
     if let Some(rest) = text.strip_prefix("file:") {
         return parse_file(rest);
@@ -165,6 +184,23 @@ fn parse_target(text: &str, shell: bool) -> Result<ProbeTarget, FaultPhrase> {
         Some(_) | None => Err("is none of http://, tcp://, unix:, exec:, file: and pod; write for example \
                                  http://localhost:8080/healthz"
             .into()),
+    }
+}
+
+/// A line for the shell can begin with `[` too, so only a valid JSON array of strings is taken for one.
+fn parse_exec(command: &str, shell: bool) -> Result<ProbeTarget, FaultPhrase> {
+    match serde_json::from_str::<Vec<String>>(command).as_deref() {
+        Ok([program, arguments @ ..]) if !program.is_empty() => {
+            Ok(ProbeTarget::Program { program: program.clone(), arguments: arguments.to_vec() })
+        }
+        Ok(_) => Err(r#"has no program; write for example exec:["pg_isready","-q"]"#.into()),
+        Err(_) if command.trim().is_empty() => Err("has no command; write for example exec:pg_isready".into()),
+        Err(_) if shell => Ok(ProbeTarget::Exec(command.to_owned())),
+        Err(_) => Err(format!(
+            "needs {SHELL}, which does not exist where bellwether runs; name a program of this container in a JSON \
+             array, as in exec:[\"pg_isready\",\"-q\"], or use http://, tcp://, unix: or file:"
+        )
+        .into()),
     }
 }
 
@@ -272,6 +308,8 @@ mod tests {
             ("tcp://localhost", "no valid port"),
             ("tcp://localhost:5432/db", "has a path, but"),
             ("exec:  ", "has no command"),
+            ("exec:[]", "has no program"),
+            (r#"exec:["","a"]"#, "has no program"),
             ("file:alive", "write for example file:/run/app/alive"),
             ("file:/alive?age=1s", "unknown option \"age\"; the only one is max-age"),
             ("file:/alive?max-age=10", "has a max-age that has no unit"),
@@ -287,6 +325,28 @@ mod tests {
         assert!(parse_target("exec:true", false).is_err_and(|why| why.contains("/bin/sh")));
         let long = format!("unix:/{}", "x".repeat(107));
         assert!(parse_target(&long, true).is_err_and(|why| why.contains("108 bytes")));
+    }
+
+    #[test]
+    fn only_a_json_array_of_strings_needs_no_shell() {
+        let shown = parse_target(r#"exec:["test", "$a \"b\""]"#, false).map(|target| target.to_string());
+        assert_eq!(shown.as_deref(), Ok(r#"exec:["test","$a \"b\""]"#));
+        for line in ["[ -e /a ]", r#"["sleep",1]"#, r#"["a"] && b"#] {
+            assert_eq!(parse_exec(line, true), Ok(ProbeTarget::Exec(line.to_owned())));
+        }
+    }
+
+    #[test]
+    fn the_probe_of_a_command_takes_the_same_settings_beside_any_check_of_the_application() {
+        for other in ["", "--app-health pod", "--app-health tcp://b:1"] {
+            let with = |failures| format!("{other} --command-health tcp://a:1 --app-health-failures {failures} -- x");
+            let config = config(&with(7));
+            assert_eq!(config.command_health.map(|it| it.thresholds.failures), Some(7));
+            assert_eq!(config.app_health.is_none(), other.is_empty());
+            assert!(fault(&with(0)).starts_with("--app-health-failures:"));
+        }
+        assert!(fault("--command-health pod -- x").starts_with("--command-health: \"pod\" is only for --app-health"));
+        assert!(fault("--app-health-failures 2 -- x").contains("without --command-health or --app-health"));
     }
 
     #[test]

@@ -32,6 +32,8 @@ pub struct ProcessEnvironment {
     pub has_term: bool,
     /// Whether `BELLWETHER_FAILOVER_TIME` is set.
     pub has_failover_time: bool,
+    /// Whether `BELLWETHER_COMMAND_HEALTH` is set.
+    pub has_command_health: bool,
     /// The text of `BELLWETHER_SESSION_TTL`.
     pub session_ttl: Option<String>,
     /// Reads the IP addresses of all network interfaces.
@@ -53,6 +55,7 @@ impl ProcessEnvironment {
                 .map(|_| TrialEtcd { recovery: text_of(TRIAL_ETCD_VARIABLE) }),
             has_term: text_of("BELLWETHER_TERM").is_some(),
             has_failover_time: text_of("BELLWETHER_FAILOVER_TIME").is_some(),
+            has_command_health: text_of("BELLWETHER_COMMAND_HEALTH").is_some(),
             session_ttl: text_of(SESSION_TTL_VARIABLE),
             own_ips,
             elector_variable: text_of,

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::app_health::parse_app_health;
+use super::app_health::parse_health;
 use super::candidate::parse_candidate;
 use super::compat::translate;
 use super::environment::ProcessEnvironment;
@@ -79,7 +79,7 @@ impl Config {
             let local_api_is_loopback_only = listen.iter().all(HttpListen::is_loopback);
             Some(PodHealthConfig { pod, options, local_api_is_loopback_only })
         };
-        let app_health = parse_app_health(&flags.app_health, of_pod, faults);
+        let (app_health, command_health) = parse_health(&flags.app_health, command, environment, of_pod, faults);
         let log = parse_log(&flags.log, faults);
         let state_dir = parse_state_dir(&flags.state, &related, lock, faults);
 
@@ -97,6 +97,7 @@ impl Config {
             pod_is_of_job: environment.pod_is_of_job,
             trial_etcd: environment.trial_etcd.clone(),
             app_health,
+            command_health,
             http: HttpConfig { listen, allow_remote_resign: allow_remote_resign? },
             telemetry: telemetry?,
             leader_port,

@@ -24,6 +24,7 @@ pub(crate) fn outside_a_cluster() -> ProcessEnvironment {
         trial_etcd: None,
         has_term: false,
         has_failover_time: false,
+        has_command_health: false,
         session_ttl: None,
         own_ips: || vec![[127, 0, 0, 1].into(), [10, 1, 0, 7].into()],
         elector_variable: |_| None,

@@ -39,7 +39,8 @@ flags! {
 flags! {
     pub struct PolicyFlags under "Hooks and commands on the leader" {
         /// Whether to restart the command when it exits by itself: never, on-failure (after an exit code other than 0)
-        /// or always. If the command is not restarted, bellwether steps down and exits with the command's exit code
+        /// or always. If the command is not restarted, bellwether steps down and exits with the command's exit code.
+        /// If it keeps failing, the leader hands over to a standby
         /// [default: never]
         restart: Flag<Restart> = Takes::word("POLICY", POLICIES),
         /// Which processes get the signal of a planned stop, and forwarded signals: group (the command's process group)
@@ -50,11 +51,22 @@ flags! {
     }
 }
 
+flags! {
+    pub struct CommandHealthFlags under "Application health check" {
+        /// Probe the command while it runs, like a liveness probe. A command that fails the check is stopped within
+        /// --stop-timeout, and counts as failed with exit code 69. The targets (except pod) and the other health check
+        /// flags are those of --app-health, and the start grace begins anew with each run [default: no check]
+        command_health: Flag<String> = Takes::text("TARGET"),
+    }
+}
+
 /// What `bellwether exec` takes besides the flags of `bellwether run`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct CommandFlags {
     #[command(flatten)]
     policy: PolicyFlags,
+    #[command(flatten)]
+    pub(super) health: CommandHealthFlags,
 
     /// The command to run only while this replica is the leader, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND", help_heading = "Arguments")]
@@ -90,8 +102,9 @@ pub(super) fn parse_work(
         return Some((None, StopTime::NoWork));
     }
     let stop_time = stop_time.ok()?.map_or(StopTime::Default, StopTime::Given);
+    let is_probed = command.is_some_and(|flags| flags.health.command_health.is_set());
     let command = command.map(|flags| flags.command.clone());
-    Some((Some(WorkConfig { command, on_lead, on_stand_down, hook_timeout, restart, kill_mode }), stop_time))
+    Some((Some(WorkConfig { command, on_lead, on_stand_down, hook_timeout, is_probed, restart, kill_mode }), stop_time))
 }
 
 /// Without a drain, every stop signals all processes at once.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::api::{Compat, HttpConfig};
 use crate::driver::ElectionConfig;
-use crate::health::AppHealthConfig;
+use crate::health::{AppHealthConfig, ProbeConfig};
 use crate::heartbeat::HeartbeatConfig;
 use crate::ids::Priority;
 use crate::leader_port::LeaderPortConfig;
@@ -28,6 +28,8 @@ pub struct Config {
     pub trial_etcd: Option<TrialEtcd>,
     /// How to check the application's health; `None`: it is not checked, and the application counts as healthy.
     pub app_health: Option<AppHealthConfig>,
+    /// How to probe the command of `bellwether exec` while it runs.
+    pub command_health: Option<ProbeConfig>,
     /// The local API.
     pub http: HttpConfig,
     /// Where `/livez`, `/readyz` and `/metrics` listen.

@@ -26,7 +26,7 @@ use crate::api::{HttpError, Shared};
 use crate::clock;
 use crate::driver::{Election, TURN_INTERVAL_MAX, Turn};
 use crate::election::{AppHealth, Effect, Event, Notice};
-use crate::health::{AppHealthReport, AppProbes, StopReason};
+use crate::health::{AppHealthReport, AppProbes, CommandProbes, StopReason};
 use crate::heartbeat::Heartbeat;
 use crate::ids::OpId;
 use crate::leader_port::{LeaderPort, Observer};
@@ -65,6 +65,9 @@ struct Process {
     has_work: bool,
     orphans: OrphanReaper,
     app_probes: AppProbes,
+    command_probes: Option<CommandProbes>,
+    /// `--app-health` may probe the command, which then never starts. False after a success or a warning.
+    may_await_own_command: bool,
     locks: SidecarLocks,
     shared: Arc<Shared>,
     metrics: Arc<Metrics>,
@@ -153,6 +156,10 @@ impl Process {
             }
             signal = self.signals.next() => Ok(Input::Signal(signal)),
             report = self.work.next_report() => Ok(Input::Event(report)),
+            Some(health) = OptionFuture::from(self.command_probes.as_mut().map(CommandProbes::next_judgement)) => {
+                self.work.on_health(health);
+                Ok(Input::Tick)
+            }
             report = self.app_probes.next_report() => Ok(match report? {
                 AppHealthReport::Cause(cause) => Input::Event(Event::AppHealthCause(cause)),
                 AppHealthReport::Health(health) => Input::Event(Event::AppHealth(health)),
@@ -186,6 +193,15 @@ impl Process {
                 }
                 if let Event::AppHealth(health) = event {
                     self.locks.client.set_health(health == AppHealth::Healthy);
+                    self.may_await_own_command = false;
+                }
+                if let Event::AppHealthCause(Some(cause)) = &event
+                    && std::mem::take(&mut self.may_await_own_command)
+                {
+                    warn!(
+                        "the command does not start before --app-health succeeds: {cause}. To probe the command itself, \
+                         use --command-health instead"
+                    );
                 }
                 Turn::Event(event)
             }
@@ -204,6 +220,10 @@ impl Process {
         self.election.inquire(now);
         let candidate = self.election.candidate();
         self.suspicion.on_turn(now.boot, candidate.view(), candidate.record_wait());
+        if let Some(probes) = &mut self.command_probes {
+            // In a pod that is being deleted, a preStop hook may close the command's port before any signal comes.
+            probes.follow(self.work.is_command_in_service() && candidate.view().ends_by.is_none());
+        }
         self.orphans.reap_if_due(now.boot);
         next_step
     }

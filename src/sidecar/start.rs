@@ -21,7 +21,7 @@ use crate::api::{
 use crate::clock;
 use crate::driver::Election;
 use crate::election::{AppHealthCheck, HeartbeatKey, Participation, Peer, Recovery, Settings};
-use crate::health::{AppHealthConfig, AppProbes};
+use crate::health::{AppHealthConfig, AppProbes, CommandProbes};
 use crate::heartbeat::{Heartbeat, HeartbeatConfig};
 use crate::ids::{Address, Nonce};
 use crate::input::HumanDuration;
@@ -93,6 +93,8 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         has_work: config.work.is_some(),
         orphans: OrphanReaper::new(clock::now().boot),
         app_probes,
+        command_probes: config.command_health.as_ref().map(CommandProbes::new),
+        may_await_own_command: config.runs_a_command() && matches!(config.app_health, Some(AppHealthConfig::Probed(_))),
         locks,
         shared,
         metrics,

@@ -17,6 +17,8 @@ pub struct WorkConfig {
     pub on_stand_down: Option<String>,
     /// `--hook-timeout`
     pub hook_timeout: Duration,
+    /// Whether `--command-health` is set.
+    pub is_probed: bool,
     /// `--restart`
     pub restart: Restart,
     /// `--kill-mode`

@@ -30,6 +30,7 @@ mod processes;
 mod protocol;
 mod run;
 mod sequence;
+mod service;
 mod standalone;
 mod supervisor;
 
@@ -37,9 +38,10 @@ pub(crate) use self::inheritance::prepare_child;
 use self::protocol::{Deadline, LeftoverFate};
 use self::run::{NOT_EXECUTABLE, Run, RunEvent, RunKind, THIS_PROGRAM};
 use self::sequence::{RunEnd, WorkAction, WorkPart, WorkSequence};
+use self::service::{Service, state_after};
 use crate::clock;
 use crate::driver::ElectionConfig;
-use crate::election::Event;
+use crate::election::{CommandState, Event};
 use crate::ids::{OpId, Term};
 use crate::input::LOCK_OWNER_VARIABLE;
 use crate::time::{Instant, Until};
@@ -49,6 +51,7 @@ pub use self::guardian::{GuardianError, guard};
 pub use self::input::RepeatableInput;
 pub use self::orphans::OrphanReaper;
 pub use self::run::Leftovers;
+pub use self::service::CommandHealth;
 pub use self::standalone::StandaloneCommand;
 pub use self::supervisor::{CommandAdapter, Supervised, supervise};
 
@@ -95,6 +98,7 @@ struct ActiveWork {
     stop: Option<StopOrder>,
     sequence: WorkSequence,
     run: Option<Run>,
+    service: Service,
     /// The deadline of the hook that runs. It does not depend on the lease.
     hook_deadline: Option<Deadline>,
 }
@@ -111,6 +115,7 @@ impl ActiveWork {
     fn is_draining(&self) -> bool {
         self.stop.is_some_and(|stop| stop.is_planned)
             && self.sequence.running() == Some(WorkPart::Command)
+            && self.service != Service::Unhealthy
             && !self.run.as_ref().is_some_and(Run::has_expired)
     }
 
@@ -121,6 +126,19 @@ impl ActiveWork {
         } else {
             "to give it more time, raise --stop-timeout"
         }
+    }
+
+    /// Whether it is the command's turn, and the work has not been told to stop.
+    fn wants_command(&self) -> bool {
+        self.sequence.running() == Some(WorkPart::Command) && !self.sequence.is_stopping()
+    }
+
+    /// The part that ran has ended. Returns what the core must know of that.
+    fn end_run(&mut self, now: Instant, outcome: RunEnd) -> Option<Event> {
+        let outcome = std::mem::take(&mut self.service).judge(outcome);
+        let report = self.wants_command().then(|| Event::Command(state_after(outcome)));
+        self.sequence.ended(now, outcome);
+        report
     }
 
     /// The deadline of the part that runs or is about to start. The right to act does not limit on-stand-down, which
@@ -179,7 +197,16 @@ impl Work {
         let sequence = WorkSequence::begin(config, clock::now().boot);
         // The exit code of an earlier leadership must not become that of this process.
         self.exit_code = None;
-        self.active = Some(ActiveWork { id, term, until, stop: None, sequence, run: None, hook_deadline: None });
+        self.active = Some(ActiveWork {
+            id,
+            term,
+            until,
+            stop: None,
+            sequence,
+            run: None,
+            service: Service::NotStarted,
+            hook_deadline: None,
+        });
         self.act();
     }
 
@@ -241,6 +268,35 @@ impl Work {
         self.active.as_ref().is_some_and(|active| active.sequence.running() == Some(WorkPart::Command))
     }
 
+    /// Whether the command has started, and has not begun to end. Only then does its probe mean anything.
+    #[must_use]
+    pub fn is_command_in_service(&self) -> bool {
+        self.active.as_ref().is_some_and(|active| {
+            active.service == Service::Started
+                && !active.sequence.is_stopping()
+                && !active.run.as_ref().is_some_and(Run::is_ending)
+        })
+    }
+
+    /// Acts on a judgement of `--command-health`.
+    pub fn on_health(&mut self, health: CommandHealth) {
+        let is_in_service = self.is_command_in_service();
+        let Some(ActiveWork { run: Some(run), service, .. }) = self.active.as_mut().filter(|_| is_in_service) else {
+            return;
+        };
+        match health {
+            CommandHealth::Healthy => {
+                info!("the command is healthy");
+                self.reports.push_back(Event::Command(CommandState::Working));
+            }
+            CommandHealth::Unhealthy(cause) => {
+                warn!("stopping the command, because it has failed --command-health: {cause}");
+                *service = Service::Unhealthy;
+                run.stop(SIGTERM, clock::now().boot.after(self.stop_time));
+            }
+        }
+    }
+
     /// The next event for the core. Cancel-safe.
     pub async fn next_report(&mut self) -> Event {
         loop {
@@ -284,6 +340,12 @@ impl Work {
             RunEvent::Started(pid) => {
                 info!(pid = pid.as_raw(), term = active.term.token.0, "{part} runs");
                 active.sequence.started();
+                if active.wants_command() {
+                    active.service = Service::Started;
+                    let is_probed = self.config.as_ref().is_some_and(|config| config.is_probed);
+                    let state = if is_probed { CommandState::Starting } else { CommandState::Working };
+                    self.reports.push_back(Event::Command(state));
+                }
             }
             RunEvent::Left(report) if report.fate == LeftoverFate::Interrupted => {
                 warn!("{part} {}; {}", report.words(), active.advice());
@@ -296,7 +358,7 @@ impl Work {
                 active.run = None;
                 let is_hook = active.hook_deadline.take().is_some();
                 let (stopping, now) = (active.sequence.is_stopping(), clock::now().boot);
-                active.sequence.ended(now, outcome);
+                self.reports.extend(active.end_run(now, outcome));
                 let again_in = active.sequence.pause_left(now);
                 log_end(part, is_hook, outcome, stopping, again_in);
                 self.act();
@@ -353,7 +415,7 @@ impl Work {
             Ok(run) => active.run = Some(run),
             Err(error) => {
                 error!(%error, "no guardian can be started for {}", part.as_str());
-                active.sequence.ended(clock::now().boot, RunEnd::Refused(NOT_EXECUTABLE));
+                self.reports.extend(active.end_run(clock::now().boot, RunEnd::Refused(NOT_EXECUTABLE)));
             }
         }
     }

@@ -235,6 +235,11 @@ impl Run {
         self.expired
     }
 
+    /// Whether the command's own process has exited, or is being stopped at its deadline.
+    pub(super) const fn is_ending(&self) -> bool {
+        self.expired || matches!(self.outcome, RunEnd::Exited(_))
+    }
+
     fn within_grace(&self, at: Instant) -> Instant {
         self.grace_end.map_or(at, |end| end.min(at))
     }

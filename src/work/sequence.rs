@@ -279,6 +279,7 @@ mod tests {
             on_lead: hook(on_lead),
             on_stand_down: hook(on_stand_down),
             hook_timeout: Duration::from_secs(10),
+            is_probed: false,
             restart,
             kill_mode: super::super::config::KillMode::Group,
         }

@@ -5,7 +5,9 @@
 //! which term. Whatever happens to bellwether or to its guardian, no witness may be alive outside
 //! its term.
 
+mod command_health;
 mod commands;
+mod failing_command;
 mod fixture;
 mod hooks;
 mod kills_and_freezes;

@@ -110,6 +110,8 @@ pub(super) enum Search {
     Passive,
     /// The lock must read them again and again.
     Active,
+    /// The same, also if it can tell nothing about them but that they wait.
+    AnyStandby,
 }
 
 /// What the lock must do now.

@@ -46,6 +46,8 @@ pub enum Event {
         /// The id of the work.
         id: OpId,
     },
+    /// The command of `bellwether exec` has started or ended, and the work has not been told to stop.
+    Command(CommandState),
     /// The application's health is known, or has changed.
     AppHealth(AppHealth),
     /// Why the application is not healthy, in words for people.
@@ -96,6 +98,19 @@ impl From<EtcdEvent> for Event {
     fn from(event: EtcdEvent) -> Self {
         Self::Etcd(event)
     }
+}
+
+/// What the command of `bellwether exec` does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CommandState {
+    /// It has not passed its probe yet, or waits for its next start after a late renewal.
+    Starting,
+    /// It runs, and has passed its probe if it has one.
+    Working,
+    /// It has exited with 0.
+    Succeeded,
+    /// It has ended in another way, could not be started, or was stopped because it failed its probe.
+    Failed,
 }
 
 /// The application's health.

@@ -28,7 +28,7 @@ pub use candidate::Candidate;
 pub use deputy::{CALLERS_MAX, PING_INTERVAL};
 pub use effect::{Effect, Publication, Role};
 pub use etcd_lock::{Rank, drop_second_keys, order_of_claims};
-pub use event::{AppHealth, Event, LockCheck, PodCondition};
+pub use event::{AppHealth, CommandState, Event, LockCheck, PodCondition};
 pub use force_release::{BlockingLock, ForcedWrite, RenewalWatch, WatchVerdict, watch_time};
 pub use heartbeat::{
     Dismissal, Fitness, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, NamedDeputy, Offer, Peer, Ping, StandbyMessage,

@@ -90,6 +90,8 @@ pub enum Notice {
     },
     /// After `WorkerMissing`: this leader has a worker again.
     WorkerBack,
+    /// The command of `bellwether exec` has failed. Failures within some seconds are reported as one.
+    CommandFailed,
     /// The lock of this leader names a deputy.
     DeputyNamed {
         /// The standby.

@@ -49,7 +49,8 @@ pub enum Reason {
     KubeletSilent,
     /// Its pod is a Job's, and another pod can lead.
     JobPod,
-    /// No process of its application does the leader's work, and a standby has one that waits.
+    /// No process of its application does the leader's work, and a standby has one that waits. Or its command
+    /// keeps failing, and a standby is ready.
     NoWorker,
     /// The deadline of its pod's deletion has passed.
     PodDeleted,

@@ -277,8 +277,15 @@ fn notes(body: &SidecarStatus, line: ListState<'_>) -> Vec<String> {
         };
         notes.push(format!("this sidecar gets no usable answer from {store}: this status is from its last contact"));
     }
-    if body.name == body.identity && body.worker.as_ref().is_some_and(|it| !["present", "returned"].contains(&&**it)) {
-        notes.push("nobody does the leader's work: the last worker has ended; see the application's log".to_owned());
+    if let Some(worker) =
+        body.worker.as_deref().filter(|it| body.name == body.identity && !["present", "returned"].contains(it))
+    {
+        let why = if worker == "command_failing" {
+            "the command keeps failing; see its output"
+        } else {
+            "the last worker has ended; see the application's log"
+        };
+        notes.push(format!("nobody does the leader's work: {why}"));
     }
     notes.extend(body.endpoints.iter().filter_map(endpoint_note));
     notes

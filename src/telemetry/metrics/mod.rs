@@ -110,7 +110,7 @@ impl Metrics {
             )?,
             worker_failures: factory.counter(
                 "bellwether_worker_failures_total",
-                "How often an owner has reported that the leader's work failed.",
+                "How often an owner has reported that the leader's work failed, or the command has failed.",
             )?,
             renewals: factory.counters(
                 "bellwether_renewals_total",
@@ -200,6 +200,7 @@ impl Metrics {
             }
             Notice::RenewalFailed(failure) => self.renewals.with_label_values(&[failure.as_str()]).inc(),
             Notice::ClaimAnswered(result) => self.claims.with_label_values(&[result.as_str()]).inc(),
+            Notice::CommandFailed => self.count_worker_failure(),
             Notice::TookOver(took) => self.failover.observe(took.as_secs_f64()),
             Notice::TermEnded { how, .. } => self.terms.count_end(*how),
             Notice::LeaderReplaced { time, is_successor: true, .. } => self.terms.observe_leaderless(*time),
@@ -297,7 +298,8 @@ impl ViewGauges {
             leading: factory.gauge("bellwether_leading", "1 while this candidate leads, else 0.")?,
             without_worker: factory.gauge(
                 "bellwether_leader_without_worker",
-                "1 while this candidate leads and its last worker has failed, was cancelled or has vanished, else 0.",
+                "1 while this candidate leads and its last worker has failed, was cancelled or has vanished, or its \
+                 command keeps failing, else 0.",
             )?,
             pod_of_job: factory.gauge("bellwether_pod_of_job", "1 if this candidate's pod is a Job's, else 0.")?,
             state: factory.gauges(

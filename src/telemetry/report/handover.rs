@@ -31,6 +31,13 @@ pub(super) fn worker_missing(loss: WorkerLoss, wait: Duration) {
         WorkerLoss::Failed => "has failed",
         WorkerLoss::Cancelled => "was cancelled",
         WorkerLoss::Vanished => "has stopped asking",
+        WorkerLoss::CommandFailing => {
+            return warn!(
+                "the command keeps failing; see its output. When that has lasted for {}, this replica hands over if a \
+                 standby is ready",
+                HumanDuration(wait)
+            );
+        }
     };
     warn!(
         "nobody does the leader's work: the last worker {what}; see the application's log. After {} without a worker, \

@@ -100,7 +100,7 @@ fn why_given_up(reason: Reason) -> &'static str {
         Reason::KubeletSilent => ", because its kubelet is silent, so its pod is not ready, and another pod is",
         Reason::JobPod => ", because its pod is a Job's, and another pod can lead",
         Reason::NoWorker => {
-            ", because no process of its application does the leader's work, and another replica has one"
+            ", because no process of its application does the leader's work, and another replica can take over"
         }
         Reason::PodDeleted => ", because its pod was deleted and should have ended by now",
         Reason::OtherLock => ", because another pod of this election uses another lock",

@@ -67,6 +67,7 @@ impl Candidate {
             Event::WorkFailed { id } => self.leadership.on_work_failed(now, id, out),
             Event::WorkFinished { id } => self.leadership.on_work_finished(now, id, out),
             Event::WorkStopped { id } => self.leadership.on_work_stopped(id),
+            Event::Command(state) => self.leadership.on_command(now, state, out),
             Event::AppHealth(health) => self.leadership.on_health(health),
             Event::AppHealthCause(cause) => self.leadership.on_health_cause(cause),
             Event::Worker(report) => self.leadership.on_worker(now, report),

@@ -111,8 +111,12 @@ impl EtcdLock {
 
     /// When a leader that seeks a successor reads the line next. A queue shows only whether somebody waits.
     pub(super) fn survey_deadline(&self) -> Option<Instant> {
-        let can_tell = !self.is_queue() || self.link.directive.readiness.is_of_job();
-        let is_needed = self.link.directive.search == Search::Active && can_tell && self.link.leading_term().is_some();
+        let is_of_use = match self.link.directive.search {
+            Search::None | Search::Passive => false,
+            Search::Active => !self.is_queue() || self.link.directive.readiness.is_of_job(),
+            Search::AnyStandby => true,
+        };
+        let is_needed = is_of_use && self.link.leading_term().is_some();
         (is_needed && !self.pending.is_pending(Operation::Find)).then_some(self.survey_at)
     }
 

@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::pod::Deletion;
+use super::worker::CALM;
 use super::{CoolDown, Leadership};
 use crate::election::contract::LockTask;
-use crate::election::event::{AppHealth, LockCheck};
+use crate::election::event::{AppHealth, CommandState, LockCheck};
 use crate::election::not_leading::NotLeading;
 use crate::election::outbox::Outbox;
 use crate::election::reason::Reason;
 use crate::election::settings::{AppHealthCheck, Participation};
 use crate::time::ClockReading;
-use crate::workers::{Worker, WorkerReport};
+use crate::workers::{Worker, WorkerLoss, WorkerReport};
 
 /// What is known about the application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +54,17 @@ impl Leadership {
         self.worker.on_report(now.boot, report, self.state.term());
     }
 
-    pub(in crate::election) const fn worker(&self) -> Worker {
-        self.worker.worker()
+    pub(in crate::election) fn on_command(&mut self, now: ClockReading, state: CommandState, out: &mut Outbox) {
+        if self.command.has_worked_for(CALM, now.boot) {
+            self.worker.reset_wait();
+        }
+        if self.lead().is_some() {
+            self.command.on_state(now.boot, state, self.worker.wait(), out);
+        }
+    }
+
+    pub(in crate::election) fn worker(&self) -> Worker {
+        if self.command.keeps_failing() { Worker::Lost(WorkerLoss::CommandFailing) } else { self.worker.worker() }
     }
 
     /// Needs no cool-down: this candidate does not claim the lock before its application is healthy again.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Leadership;
+use super::command::COMMAND_FAILING_COOLDOWN;
 use super::job_pod::JobPod;
 use super::preference::Preference;
 use super::state::CandidateState;
@@ -42,6 +43,7 @@ enum Cause {
     KubeletSilent,
     JobPod,
     NoWorker,
+    CommandFailing,
 }
 
 impl Handover {
@@ -93,6 +95,7 @@ impl Leadership {
 
     pub(in crate::election) fn on_new_leader(&mut self, now: ClockReading, leader: &Identity, out: &mut Outbox) {
         self.worker.on_new_leader(now.boot);
+        self.command.note_turn_of(leader);
         if let Some(preference) = &mut self.preference {
             preference.on_new_leader(now.boot, leader, self.worker.longest_wait_of_others(), out);
         }
@@ -105,6 +108,7 @@ impl Leadership {
         }
         self.service.on_standbys(&standbys);
         self.worker.on_standbys(&standbys);
+        self.command.on_standbys(&standbys);
         if let Some(job_pod) = &mut self.job_pod {
             job_pod.on_standbys(now.boot, &standbys);
         }
@@ -138,6 +142,7 @@ impl Leadership {
             }
             self.service.pause_handover(now.boot);
             self.worker.pause_handover(now.boot);
+            self.command.on_refused(now.boot, &to);
             return out.report(Notice::NotHandingOver { to, why });
         }
         let is_due = self.preference.as_ref().is_some_and(|it| it.due(now.boot).any(|standby| *standby == to));
@@ -157,7 +162,13 @@ impl Leadership {
                 self.worker.on_handover();
                 (Duration::ZERO, Reason::NoWorker)
             }
-            (Cause::Priority | Cause::KubeletSilent | Cause::JobPod | Cause::NoWorker, _) => return,
+            (Cause::CommandFailing, _) if self.command.successor() == Some(&to) => {
+                self.worker.on_handover();
+                (COMMAND_FAILING_COOLDOWN, Reason::NoWorker)
+            }
+            (Cause::Priority | Cause::KubeletSilent | Cause::JobPod | Cause::NoWorker | Cause::CommandFailing, _) => {
+                return;
+            }
         };
         out.report(Notice::HandingOver(to.clone()));
         self.handover = Handover::Decided(to);
@@ -199,8 +210,9 @@ impl Leadership {
         let ready = self.service.handover().filter(|(_, at)| now.boot >= *at).map(|(to, _)| (to, Cause::KubeletSilent));
         let no_job = self.job_handover().filter(|(_, at)| now.boot >= *at).map(|(to, _)| (to, Cause::JobPod));
         let working = || Some((self.worker.successor()?, Cause::NoWorker));
+        let any = || Some((self.command.successor()?, Cause::CommandFailing));
         let preferred = || Some((self.preference.as_ref()?.due(now.boot).next()?, Cause::Priority));
-        no_job.or(ready).or_else(working).or_else(preferred)
+        no_job.or(ready).or_else(working).or_else(any).or_else(preferred)
     }
 
     fn job_handover(&self) -> Option<(&Identity, Instant)> {

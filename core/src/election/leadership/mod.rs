@@ -2,6 +2,7 @@
 //! label and health checks that depend on them.
 
 mod application;
+mod command;
 mod drain;
 mod handover;
 mod job_pod;
@@ -31,6 +32,7 @@ use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
 use crate::workers::Worker;
 use application::AppStatus;
+use command::CommandWatch;
 use handover::Handover;
 use job_pod::JobPod;
 pub use pod::SILENT_KUBELET_TIMEOUT;
@@ -71,6 +73,7 @@ pub(super) struct Leadership {
     lock_check: LockCheck,
     work: WorkState,
     worker: WorkerWatch,
+    command: CommandWatch,
     published: PublishedRole,
     handover: Handover,
     /// The check of a successor takes longer if the store is slow.
@@ -107,6 +110,7 @@ impl Leadership {
             lock_check: settings.lock_check.clone(),
             work: WorkState::of(settings.works),
             worker: WorkerWatch::default(),
+            command: CommandWatch::default(),
             published: PublishedRole::default(),
             handover: Handover::None,
             response_time: ResponseTime::default(),
@@ -134,12 +138,13 @@ impl Leadership {
         let is_of_job = self.is_of_job();
         let seeks_successor =
             is_of_job || self.preference.is_some() || matches!(self.service, Service::KubeletSilent { .. });
+        let search = if seeks_successor { Search::Active } else { self.worker.search() };
         Directive {
             task,
             answers_are_valid,
             work_is_running: self.work.is_running(),
             successor: self.handover.successor(),
-            search: if seeks_successor { Search::Active } else { self.worker.search() },
+            search: search.max(self.command.search()),
             readiness: if is_of_job { Readiness::OfJob } else { self.service.readiness() },
             // A Job's pod ends with its task, so the work must not move there.
             has_worker: self.worker.worker() == Worker::Present
@@ -273,6 +278,7 @@ impl Leadership {
         self.resign_if_unhealthy(now, out);
         self.resign_for_pods(now, out);
         self.worker.advance(now.boot, self.lead().map(|lead| lead.term), out);
+        self.command.advance(now.boot, self.lead().is_some(), out);
         self.advance_handover(now, out);
         self.advance_standing_down(now);
         self.end_drain_if_done();
@@ -285,7 +291,8 @@ impl Leadership {
         let right_or_answers = self.right_in_use().map(|right| right.end().boot()).or(self.answers_valid_until);
         let cool_down = self.cool_down.map(|cool_down| cool_down.until);
         let deadlines = [right_or_answers, cool_down, self.inherited_answers_until, self.standing_down_deadline()];
-        let others = [self.handover_deadline(), self.deletion_deadline(), self.worker.deadline()];
+        let others =
+            [self.handover_deadline(), self.deletion_deadline(), self.worker.deadline(), self.command.deadline()];
         deadlines.into_iter().chain(others).flatten().min()
     }
 

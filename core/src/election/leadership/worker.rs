@@ -15,7 +15,7 @@ use crate::workers::{WORKER_TIMEOUT, Worker, WorkerReport};
 /// The wait grows to at most 64 times its first length: about five minutes.
 const DOUBLINGS_MAX: u32 = 6;
 /// After a term or a worker that has lasted this long, a handover is not one of a row. It is longer than the longest wait.
-const CALM: Duration = Duration::from_mins(10);
+pub(super) const CALM: Duration = Duration::from_mins(10);
 
 /// This replica's worker, and the wait for it.
 #[derive(Clone, Debug, Default)]
@@ -47,7 +47,7 @@ impl WorkerWatch {
     /// `term` is the one that this candidate holds.
     pub(super) fn on_report(&mut self, now: Instant, report: WorkerReport, term: Option<Term>) {
         if self.report.worker == Worker::Present && self.reported_at.is_some_and(|at| now >= at.after(CALM)) {
-            self.doublings = 0;
+            self.reset_wait();
         }
         self.returned_in = term.filter(|_| report.worker == Worker::Returned);
         (self.report, self.reported_at) = (report, Some(now));
@@ -57,7 +57,7 @@ impl WorkerWatch {
         let has_lasted = self.term_began.replace(now).is_some_and(|began| now >= began.after(CALM));
         // A term of this candidate without a worker shows nothing, however long it was.
         if has_lasted && !self.has_warned {
-            self.doublings = 0;
+            self.reset_wait();
         }
         self.has_warned = false;
     }
@@ -70,7 +70,7 @@ impl WorkerWatch {
             }
             return self.vacancy = None;
         }
-        let wait = WORKER_TIMEOUT * (1 << self.doublings);
+        let wait = self.wait();
         let (warn_at, search_at) = (Some(now.after(WORKER_TIMEOUT)), Some(now.after(wait)));
         let vacancy = self.vacancy.get_or_insert(Vacancy { warn_at, search_at, successor: None });
         vacancy.search_at.take_if(|at| now >= *at);
@@ -80,6 +80,11 @@ impl WorkerWatch {
             self.has_warned = true;
             out.report(Notice::WorkerMissing { loss, wait });
         }
+    }
+
+    /// How long the work may be missing before this candidate hands over.
+    pub(super) fn wait(&self) -> Duration {
+        WORKER_TIMEOUT * (1 << self.doublings)
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -123,6 +128,11 @@ impl WorkerWatch {
             vacancy.search_at = vacancy.search_at.max(Some(now.after(SUCCESSOR_CHECK_TIMEOUT)));
             vacancy.successor = None;
         }
+    }
+
+    /// The work has run for [`CALM`].
+    pub(super) const fn reset_wait(&mut self) {
+        self.doublings = 0;
     }
 
     pub(super) fn on_handover(&mut self) {

@@ -436,6 +436,7 @@ impl NodeProcess {
             | Event::HandOver { .. }
             | Event::OwnerAsked
             | Event::Worker(_)
+            | Event::Command(_)
             | Event::Heartbeat(_)
             | Event::Record(_) => {}
         }
