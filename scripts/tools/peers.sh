@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The programs that tests run next to a sidecar. They share an election, store what its leader writes, send traffic to
-# the leader, or migrate a database.
+# the leader, migrate a database, or run under `bellwether exec`.
 : "${root:?}"
 
 readonly minio=2025.01.20.14.49.07
@@ -57,3 +57,7 @@ WRAPPER
 find_migrations() {
   cached "migrations-$({ python3 -V && cat "$migrations"/{requirements.txt,pom.xml}; } | digest)/bin" fill_migrations
 }
+
+fill_supercronic() { need_go supercronic && go_build_quickly "$1" supercronic tool; }
+
+find_supercronic() { cached "supercronic-$(digest <"$root/scripts/go/supercronic/go.sum")" fill_supercronic; }

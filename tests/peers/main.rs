@@ -16,4 +16,5 @@ mod migrations;
 mod queue;
 mod script;
 mod sidecar;
+mod singletons;
 mod tutorial;
