@@ -1928,8 +1928,8 @@ components:
           description: >-
             `present` while this replica has a worker, which is a process that holds or waits for leadership through `/leader?owner=ID`.
             The other values say how the last worker ended; `vanished` means that it stopped sending requests. Missing until there has
-            been a worker.
-          enum: [present, returned, failed, cancelled, vanished]
+            been a worker. `command_failing` means that this replica leads, and the command of `bellwether exec` keeps failing.
+          enum: [present, returned, failed, cancelled, vanished, command_failing]
         deputy: &deputy
           type: object
           description: >-

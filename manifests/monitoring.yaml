@@ -278,7 +278,7 @@ spec:
       - alert: BellwetherNoWorker
         annotations:
           description: The election {{ $labels.namespace }}/{{ $labels.election }} has
-            a leader, but the work in its application has ended or fails again and again,
+            a leader, but its worker or exec command has ended or fails again and again,
             and no other replica could take it over.
           runbook_url: docs/runbooks/BellwetherNoWorker.md
           summary: Nobody does the leader's work in {{ $labels.namespace }}/{{ $labels.election

@@ -278,6 +278,8 @@ mod tests {
             ("http://app/healthz", "http://app:80/healthz"),
             ("http://[::1]:8080/", "http://[::1]:8080/"),
             ("http://[::1]/", "http://[::1]:80/"),
+            // The chart cannot know the family of a pod's address.
+            ("http://[10.1.2.3]:8080/", "http://10.1.2.3:8080/"),
             ("tcp://127.0.0.1:5432", "tcp://127.0.0.1:5432"),
             ("tcp://[::1]:5432/", "tcp://[::1]:5432"),
             ("exec:test -e /tmp/a && true", "exec:test -e /tmp/a && true"),

@@ -291,7 +291,7 @@ groups:
         annotations:
           summary: Nobody does the leader's work in {{ $labels.namespace }}/{{ $labels.election }}.
           description: >-
-            The election {{ $labels.namespace }}/{{ $labels.election }} has a leader, but the work in its application has ended or fails
+            The election {{ $labels.namespace }}/{{ $labels.election }} has a leader, but its worker or exec command has ended or fails
             again and again, and no other replica could take it over.
           runbook_url: docs/runbooks/BellwetherNoWorker.md
 

@@ -17,7 +17,7 @@ tests:
             exp_annotations:
               summary: Nobody does the leader's work in shop/web.
               description: >-
-                The election shop/web has a leader, but the work in its application has ended or fails again and again, and no other
+                The election shop/web has a leader, but its worker or exec command has ended or fails again and again, and no other
                 replica could take it over.
               runbook_url: docs/runbooks/BellwetherNoWorker.md
       - {alertname: BellwetherNoWorker, eval_time: 17m, exp_alerts: []}
