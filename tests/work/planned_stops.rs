@@ -104,6 +104,7 @@ fn work_that_is_cut_short_causes_a_warning_with_the_flag_to_raise() -> Result<()
 }
 
 mod slow {
+    use support::heartbeat::behind_proxy;
     use support::sidecar::SidecarOptions;
 
     use super::*;
@@ -140,13 +141,14 @@ mod slow {
     /// A leader without a deputy begins a slow stop, gets a deputy, and is frozen. The lease has minutes left.
     async fn freeze_with_a_new_deputy(change: fn(SidecarOptions) -> SidecarOptions) -> Result<Result<()>> {
         let fixture = WorkFixture::on_etcd().await?;
-        let flags = ["--lease-ttl", "5m", "--failover-time", "6s", "--heartbeat-port", "127.0.0.1:0"];
-        let options = |name| fixture.with_timed_witness(&flags, name, SigtermBehaviour::Ignores);
-        let mut one = Sidecar::start(&change(options("one")?.with(&LONG_DRAIN)))?;
+        let flags = ["--lease-ttl", "5m", "--failover-time", "6s"];
+        let options = |name| behind_proxy(fixture.with_timed_witness(&flags, name, SigtermBehaviour::Ignores)?);
+        let ((of_one, _port_of_one), (of_two, _port_of_two)) = (options("one")?, options("two")?);
+        let mut one = Sidecar::start(&change(of_one.with(&LONG_DRAIN)))?;
         let term = fixture.wait_for_witnesses("one", 0)?;
         one.signal(Signal::SIGTERM)?;
         one.wait_for_log("stopping the command")?;
-        let _two = Sidecar::start(&options("two")?)?;
+        let _two = Sidecar::start(&of_two)?;
         one.wait_for_log("two is the deputy")?;
         one.freeze()?;
         fixture.wait_for_witnesses("two", term)?;

@@ -102,6 +102,6 @@ fn an_owner_that_never_finishes_delays_the_release_by_the_drain_timeout() {
     scene.event(Event::Stop);
     scene.live(DRAIN - G);
     assert_eq!(left_for_owner(&scene, LONG_DRAIN), Some(G));
-    scene.live(G);
-    assert!(scene.has_exited() && scene.view().owner_drain.is_none());
+    scene.pass(G);
+    assert!(scene.view().owner_drain.is_none() && scene.leaves());
 }

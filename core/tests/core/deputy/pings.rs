@@ -55,8 +55,11 @@ fn pings_go_on_until_the_work_has_stopped() {
         stage.replicas[A].has_slow_work = true;
         cause(&mut stage);
         stage.live_until(T, |stage| stage.replicas[A].view().state != PublicState::Leading).expect("it stands down");
-        let Some(Effect::DrainWork { id, .. }) =
-            stage.replicas[A].effects.iter().find(|effect| matches!(effect, Effect::DrainWork { .. })).cloned()
+        let Some(Effect::DrainWork { id, .. } | Effect::StopWork { id, .. }) = stage.replicas[A]
+            .effects
+            .iter()
+            .find(|effect| matches!(effect, Effect::DrainWork { .. } | Effect::StopWork { .. }))
+            .cloned()
         else {
             panic!("the work is told to stop");
         };
