@@ -17,6 +17,7 @@ elect a leader. Commands are used unchanged, and a password loses only one trail
 mod advice;
 mod ask;
 mod check;
+mod copy_binary;
 mod exec;
 mod exit;
 mod force_release;
@@ -46,6 +47,7 @@ use crate::input::{ConfigFault, printable, variable};
 use crate::settings::{CheckFlags, ForceReleaseFlags, NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
 use crate::signals::block_sigcont;
 use crate::telemetry::outlet::wait_for_readers;
+use copy_binary::CopyBinaryFlags;
 use exec::ExecFlags;
 use guard::GuardFlags;
 use output::{fail, print, print_error};
@@ -106,6 +108,9 @@ enum Command {
     /// Check whether a sidecar is alive, ready or the leader; the exit code gives the result
     #[command(after_help = probe::AFTER_HELP)]
     Probe(Box<ProbeFlags>),
+    /// Copy this binary into a directory, so that another container can run bellwether exec
+    #[command(after_help = copy_binary::AFTER_HELP)]
+    CopyBinary(CopyBinaryFlags),
     /// Print the version, like --version
     #[command(hide = true)]
     Version,
@@ -151,6 +156,7 @@ fn run_subcommand(arguments: &[OsString]) -> Exit {
             print(&command().render_version());
             return Exit::Done;
         }
+        Command::CopyBinary(flags) => return copy_binary::run(&flags),
         Command::Guard(flags) => return guard::guard(&flags),
         Command::Once(flags) => ("once", in_runtime(once::run(&flags))),
         Command::Lock(flags) => ("lock", in_runtime(lock::run(&flags))),

@@ -88,7 +88,7 @@ fn a_wrong_word_gets_advice_that_works() {
         ("leader", "bellwether status shows the leader\n"),
         ("cron", "bellwether once runs"),
         ("stauts", "did you mean status?\n"),
-        ("gaurd", "choose one of run, exec, once, lock, check, status, resign, force-release, probe\n"),
+        ("gaurd", "choose one of run, exec, once, lock, check, status, resign, force-release, probe, copy-binary\n"),
         ("postgres://app:secret@db", "is not shown"),
     ] {
         let said = say(&line.split(' ').collect::<Vec<_>>());

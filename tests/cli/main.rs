@@ -4,6 +4,7 @@
 mod application;
 mod check;
 mod clients;
+mod copy_binary;
 mod election;
 mod faults;
 mod files;
