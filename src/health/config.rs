@@ -143,6 +143,8 @@ pub struct PodHealthConfig {
     /// The local API listens on loopback only. So no client outside the pod reaches it, unless the pod is on its node's
     /// network.
     pub local_api_is_loopback_only: bool,
+    /// This is `bellwether exec`, so the application runs in this process's own container.
+    pub runs_command: bool,
 }
 
 impl fmt::Display for PodHealthConfig {

@@ -40,8 +40,13 @@ pub(super) struct HealthRules {
 
 impl HealthRules {
     pub(super) fn of(config: &PodHealthConfig) -> Self {
-        let PodHealthConfig { pod, options, .. } = config;
-        Self { own: pod.container.clone(), ready: options.needs_ready, named: options.containers.clone() }
+        let PodHealthConfig { pod, options, runs_command, .. } = config;
+        let mut named = options.containers.clone();
+        // The command's container is a valid name, but needs no check: it runs as long as this process does.
+        if *runs_command && let Some(names) = &mut named {
+            names.retain(|name| Some(name) != pod.container.as_ref());
+        }
+        Self { own: pod.container.clone(), ready: options.needs_ready, named }
     }
 
     /// Makes all containers count if a name is wrong, and returns a sentence about that. A typo must neither hide a crash

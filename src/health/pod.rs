@@ -236,7 +236,12 @@ mod tests {
         let pod =
             OwnPod { api_server: ApiServerAccess::InCluster, name: "web-0".into(), namespace: None, container: None };
         PodHealthTracker::new(
-            &PodHealthConfig { pod, options: PodOptions::default(), local_api_is_loopback_only: true },
+            &PodHealthConfig {
+                pod,
+                options: PodOptions::default(),
+                local_api_is_loopback_only: true,
+                runs_command: false,
+            },
             START,
         )
     }

@@ -77,7 +77,7 @@ impl Config {
         let of_pod = |options, faults: &mut Faults| {
             let pod = pod_settings.pod_for_health(&flags.app_health.app_health, pod_label.as_ref()?, faults)?;
             let local_api_is_loopback_only = listen.iter().all(HttpListen::is_loopback);
-            Some(PodHealthConfig { pod, options, local_api_is_loopback_only })
+            Some(PodHealthConfig { pod, options, local_api_is_loopback_only, runs_command: command.is_some() })
         };
         let (app_health, command_health) = parse_health(&flags.app_health, command, environment, of_pod, faults);
         let log = parse_log(&flags.log, faults);
