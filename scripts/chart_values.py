@@ -59,6 +59,7 @@ SECTIONS = {
     "timings": "Timings and fast failover",
     "label": "Pod label",
     "http": "Sidecar",
+    "exec": "Singleton process",
     "serviceAccount": "Permissions",
     "leaderPort": "Routing",
     "metrics": "Monitoring",

@@ -379,8 +379,9 @@ timings:
   # -- Longest time for which your application may rely on a 200 response from `/leader`. Default: `1s`
   # A leader that steps down releases the leader lock only after its last 200 response has expired.
   answerValidity: ""
-  # -- Longest time that a leader waits, when it steps down, before it releases the leader lock. Default: `10s`
-  # The sidecar waits for its earlier 200 responses to expire, and for the application to stop.
+  # -- Longest time that a leader waits to release the leader lock when it steps down. Default: `10s`, more with `exec.container`
+  # The sidecar waits for its earlier 200 responses to expire, and for the application to stop. With `exec.container`, the default is
+  # the pod's grace period minus 5 seconds (minus 10 with `leaderPort.enabled`), and the program is killed 2 seconds before the end.
   drainTimeout: ""
   # -- Not a setting, so leave it as it is. Older templates in the same umbrella chart refuse this text, and show it in their error
   # Helm keeps one template of each name for all subcharts. If it keeps the older ones, no code of this version runs. The keys of
@@ -520,7 +521,7 @@ sidecar:
   # -- Stop a rollout whose new pods cannot use the store, by keeping them unready while an older pod leads
   # See docs/kubernetes.md#a-rollout-with-a-wrong-setting.
   rolloutGate: true
-  # -- Additional flags for `bellwether run`. A flag overrides the chart value for the same setting
+  # -- Additional flags for `bellwether run` or `bellwether exec`. A flag overrides the chart value for the same setting
   extraArgs: []
   # -- Additional environment variables for the sidecar. They must not repeat a variable that the chart sets
   extraEnv: []
@@ -531,6 +532,19 @@ sidecar:
 # The default is 15 seconds for the application, plus `timings.drainTimeout`, plus 5 seconds to release the leader lock. A long
 # `failoverTime` raises the default further. The chart rejects a value that leaves the sidecar too little time.
 terminationGracePeriodSeconds: null
+
+# Runs an unchanged program active-passive, without rebuilding its image: docs/exec-kubernetes.md. Bellwether then runs in the program's
+# container instead of a sidecar, so the program can read Bellwether's credentials. `sidecar.name`, `sidecar.resources` and
+# `sidecar.securityContext` apply to the init container that copies the binary.
+exec:
+  # -- Name of the container whose program runs only on the leader, under `bellwether exec`. The container must set `command`
+  container: ""
+  # -- Which processes get SIGTERM first in a planned stop: the program's process `group`, or only the program (`mixed`). Default: `group`
+  # Use `mixed` for a program that waits for jobs in child processes, such as Celery or supercronic.
+  killMode: ""
+  # -- Whether the leader restarts a program that has exited: `never`, `on-failure` or `always`. Default: `never`
+  # With `never`, another replica takes over, and Kubernetes restarts the container as a standby.
+  restart: ""
 
 serviceAccount:
   # -- Create a service account for the pods. Each election needs its own, because the admission policy ties an account to one election

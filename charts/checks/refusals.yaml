@@ -290,3 +290,25 @@
   message: heartbeat.networkPolicy has no effect with hostNetwork
 - arguments: --set timings.sessionTtl=2s500ms
   message: 'timings.sessionTtl is 2s500ms: use whole seconds from 2s to 1h'
+- arguments: --set exec.killMode=mixed
+  message: 'but exec.container is empty'
+- arguments: --set exec.container=app
+  message: 'has no such container: choose one of poller'
+- arguments: --set exec.container=poller,workload.kind=None
+  message: 'neither injection nor a pasted sidecar can wrap'
+- arguments: --set exec.container=poller,election.neverLead=true
+  message: 'the program would never run'
+- arguments: --set exec.container=poller,sidecar.mode=native
+  message: 'the pod has no sidecar'
+- arguments: --set exec.container=poller,appHealth.target=tcp://localhost:8080
+  message: 'give the container a livenessProbe'
+- arguments: --set exec.container=poller,timings.keepaliveInterval=7s
+  message: 'take 15s, and --stop-timeout takes 100ms'
+- arguments: --set exec.container=poller,timings.failoverTime=3s,timings.safetyMargin=2s
+  message: '--stop-timeout 500ms does not fit'
+- arguments: --set exec.container=poller,exec.restart=never,sidecar.extraArgs[0]=--restart=always
+  message: 'takes from exec.restart'
+- arguments: >-
+    --set exec.container=a,lock.kind=postgres,postgres.url=postgres://db
+    --set-json 'containers=[{"name":"a","image":"a","command":["a"],"env":[{"name":"PGDATABASE","value":"shop"}]}]'
+  message: sets the variable PGDATABASE, which Bellwether would take for a setting

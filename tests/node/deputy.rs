@@ -104,7 +104,9 @@ pub fn wait_for_deputy(scenario: &Scenario) -> Result<Value> {
         }
         let leader = scenario.wait_for_leader(|_| true)?;
         let name = leader["metadata"]["name"].as_str().context("a pod has a name")?;
-        let status = scenario.kubectl(&["exec", name, "-c", "bellwether", "--", "/bellwether", "status", "-o", "json"]);
+        let is_wrapped = leader["spec"]["containers"][0]["command"][0] == "/bellwether";
+        let container = if is_wrapped { "app" } else { "bellwether" };
+        let status = scenario.kubectl(&["exec", name, "-c", container, "--", "/bellwether", "status", "-o", "json"]);
         let Ok(status) = status else { return Ok(None) };
         let deputy = &serde_json::from_str::<Value>(&status)?["deputy"]["identity"];
         Ok(pods.iter().any(|pod| pod["metadata"]["name"] == *deputy).then_some(leader))

@@ -12,6 +12,7 @@ mod deputy;
 #[expect(dead_code, reason = "the tests of tests/peers use the rest")]
 mod document;
 mod etcd_with_users;
+mod exec;
 mod existing_deployment;
 mod grace_period;
 mod hooks;

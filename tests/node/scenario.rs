@@ -61,6 +61,13 @@ impl Scenario {
         self
     }
 
+    /// Lets the namespace enforce the restricted Pod Security Standard.
+    pub fn restricted(self) -> Result<Self> {
+        let label = "pod-security.kubernetes.io/enforce=restricted";
+        self.kubectl(&["label", "--overwrite", "namespace", &self.namespace, label])?;
+        Ok(self)
+    }
+
     /// Gives Helm and [`shell`](Self::shell) only the built-in role `admin` in the namespace. [`kubectl`](Self::kubectl)
     /// and [`client`](Self::client) keep all permissions.
     pub fn by_a_namespace_admin(self) -> Result<Self> {
@@ -175,7 +182,8 @@ impl Scenario {
     pub fn describe(&self) -> Result<String> {
         let pods = self.kubectl(&["get", "pods", "-o", "wide"])?;
         let events = self.kubectl(&["get", "events", "--field-selector", "type!=Normal"])?;
-        let logs = ["logs", "-l", "bellwether.dev/election", "-c", "bellwether", "--prefix", "--tail=20"];
+        let logs =
+            ["logs", "-l", "bellwether.dev/election", "--all-containers", "--ignore-errors", "--prefix", "--tail=20"];
         Ok(pods + &events + &self.kubectl(&logs)?)
     }
 

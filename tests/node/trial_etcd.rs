@@ -4,26 +4,17 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use serde_json::json;
-use support::cluster::Cluster;
-use tempfile::TempDir;
 
+use crate::nodes::{local_volume, with_node_drained};
 use crate::scenario::{POLL_INTERVAL, Scenario};
 use crate::watching::leader;
 
 const LEASE: Duration = Duration::from_secs(8);
 const ETCD: &str = "demo-bellwether-etcd-trial-0";
 
-/// Creates an empty volume for the trial etcd's claim, which these nodes can mount. The cluster has no provisioner.
+/// Creates an empty volume for the trial etcd's claim, which these nodes can mount.
 pub fn provide_volume(scenario: &Scenario, nodes: &[&str]) -> Result<()> {
-    let path = TempDir::new_in(Cluster::list_of_results()?.with_file_name(""))?.keep();
-    let on_nodes = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": nodes});
-    let volume = json!({"metadata": {"generateName": "etcd-"}, "spec": {
-        "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": path},
-        "claimRef": {"namespace": scenario.namespace, "name": format!("data-{ETCD}")},
-        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_nodes]}]}},
-    }});
-    scenario.client().post("/api/v1/persistentvolumes", &volume)?.ok().map(drop)
+    local_volume(scenario, &format!("data-{ETCD}"), nodes).map(drop)
 }
 
 fn install_as_in_the_readme(scenario: &Scenario) -> Result<()> {
@@ -33,14 +24,9 @@ fn install_as_in_the_readme(scenario: &Scenario) -> Result<()> {
     scenario.wait_for_leader(|_| true).map(drop)
 }
 
-/// Uncordons the node also after a failure, because later scenarios need it.
 fn with_etcd_s_node_drained(scenario: &Scenario, meanwhile: impl FnOnce() -> Result<()>) -> Result<()> {
     let node = scenario.kubectl(&["get", "pod", ETCD, "-o", "jsonpath={.spec.nodeName}"])?;
-    // The pods of an earlier scenario may still be ending, without their controller.
-    let drain = ["drain", &node, "--delete-emptydir-data", "--force", "--timeout=120s"];
-    let outcome = scenario.kubectl(&drain).and_then(|_| meanwhile());
-    scenario.kubectl(&["uncordon", &node])?;
-    outcome
+    with_node_drained(scenario, &node, meanwhile)
 }
 
 fn wait_for_recovery(scenario: &Scenario) -> Result<()> {

@@ -137,7 +137,7 @@ the timings in milliseconds, the values' `timings`, and the result of `extraSett
   {{- $_ := set $given $flag (include "bellwether.milliseconds" (dict "text" $text "default" 0) | int64) -}}
 {{- end -}}
 {{- $margin := max (div $time 5) 500 (get $given "safety-margin") -}}
-{{- $stop := get $given "stop-timeout" -}}
+{{- $stop := get $given "stop-timeout" | default (int64 (first .).stopTimeout) -}}
 {{- $validity := get $given "answer-validity" -}}
 {{- /* A leader needs 1 s to dismiss a silent deputy, and pings it every 250 ms. */ -}}
 {{- $stopMost := sub $time (add $margin 1000) -}}

@@ -33,3 +33,12 @@ safetyMargin: {{ include "bellwether.milliseconds" (dict "text" .safetyMargin "d
 answerValidity: {{ include "bellwether.milliseconds" (dict "text" .answerValidity "default" 1000) }}
 drainTimeout: {{ include "bellwether.milliseconds" (dict "text" .drainTimeout "default" 10000) }}
 {{- end }}
+
+{{/* The --stop-timeout of a command in milliseconds. Takes a list of the result of `timings`, and the values' `sidecar`. */}}
+{{- define "bellwether.stopTimeout" -}}
+{{- $timings := first . -}}
+{{- $left := sub $timings.leaseTtl (add $timings.keepaliveInterval (mul 2 $timings.attemptTimeout) $timings.safetyMargin) -}}
+{{- with $timings.failoverTime }}{{ $left = min $left (div . 6) }}{{ end -}}
+{{- $given := get (include "bellwether.extraSettings" (last .) | fromYaml) "stop-timeout" -}}
+{{- include "bellwether.milliseconds" (dict "text" $given "default" (max 100 (min $left 10000))) -}}
+{{- end }}

@@ -146,12 +146,14 @@ counts. Takes a list of the root and both results of `settingsOf`, which it chan
 | toYaml -}}
 {{- end }}
 
-{{/* The sidecar's container in a pod, if it has one. The application may have the sidecar's variables too, for `bellwether status`. */}}
+{{/* A pod's sidecar or wrapped container, if it has one. The application may have the sidecar's variables too, for `bellwether status`. */}}
 {{- define "bellwether.sidecarOf" -}}
 {{- $sidecar := dict -}}
 {{- range $container := concat (.spec.containers | default list) (.spec.initContainers | default list) -}}
+  {{- $subcommand := first (.args | default list) | toString -}}
+  {{- $isWrapped := and (eq $subcommand "exec") (has "/bellwether" (.command | default list)) -}}
   {{- range .env -}}
-    {{- if and (eq .name "BELLWETHER_ELECTION") (eq (first ($container.args | default list) | toString) "run") -}}
+    {{- if and (eq .name "BELLWETHER_ELECTION") (or (eq $subcommand "run") $isWrapped) -}}
       {{- $sidecar = $container -}}
     {{- end -}}
   {{- end -}}

@@ -55,7 +55,7 @@ what a crash costs by default, and is not worth a refusal.
 
 {{/* Not empty if a sidecar's container only observes. */}}
 {{- define "bellwether.neverLeads" -}}
-{{- if or (has "--never-lead" .args) (eq (get (include "bellwether.containerSettings" . | fromYaml) "never-lead") "true") -}}
+{{- if or (eq (dig "never-lead" "false" (include "bellwether.flags" .args | fromYaml)) "") (eq (get (include "bellwether.containerSettings" . | fromYaml) "never-lead") "true") -}}
 true
 {{- end -}}
 {{- end }}

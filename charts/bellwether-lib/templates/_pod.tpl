@@ -1,6 +1,7 @@
 {{/* Labels of the pod template: the pod's election. The sidecar sets the label with the role. */}}
 {{- define "bellwether.podLabels" -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
+{{- include "bellwether.checkCallerWraps" . -}}
 {{ $settings.electionKey | quote }}: {{ $settings.election | quote }}
 {{- with include "bellwether.leaderPortLabel" (list .root $settings) }}
 {{ . }}
@@ -20,14 +21,16 @@ prometheus.io/path: /metrics
 {{- define "bellwether.podSpec" -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
 serviceAccountName: {{ $settings.serviceAccount | quote }}
-# Only the sidecar has the token, from its own volume.
+# Only the {{ $settings.wraps | ternary "wrapped container" "sidecar" }} has the token, from its own volume.
 automountServiceAccountToken: false
 # A Service with the name "bellwether" would add variables to the containers that look like the sidecar's settings.
 enableServiceLinks: false
+{{- if not $settings.wraps }}
 # The sidecar needs {{ $settings.releaseSeconds }} s of this time to release the lock. {{ if $settings.native -}}
 The application ends first, in the remaining time.
 {{- else -}}
 Application and sidecar end at the same time.
+{{- end }}
 {{- end }}
 terminationGracePeriodSeconds: {{ int64 $settings.graceSeconds }}
 {{- with include "bellwether.pullSecrets" . | fromYamlArray }}

@@ -14,7 +14,7 @@ several values, or a value with the cluster.
 {{- define "bellwether.faults" -}}
 {{- $both := list . (include "bellwether.uncheckedSettings" . | fromYaml) -}}
 {{- $faults := list -}}
-{{- $kinds := list "version" "image" "lock" "postgres" "election" "timing" "sidecar" "service" "leaderPort" "deputy" -}}
+{{- $kinds := list "version" "image" "lock" "postgres" "election" "timing" "sidecar" "service" "leaderPort" "deputy" "exec" -}}
 {{- if (last $both).usesEtcd -}}
   {{- $kinds = append $kinds "etcd" -}}
 {{- end -}}
@@ -30,6 +30,7 @@ several values, or a value with the cluster.
 {{- $label := $config.label -}}
 {{- $preset := get (include "bellwether.presets" . | fromYaml) $label.preset -}}
 {{- $deputy := include "bellwether.deputy" . | fromYaml -}}
+{{- $wrapped := include "bellwether.execName" . -}}
 {{- $settings := dict
   "name" (include "bellwether.name" .)
   "namespace" .root.Release.Namespace
@@ -37,7 +38,8 @@ several values, or a value with the cluster.
   "lock" (include "bellwether.lockKind" .)
   "usesEtcd" (not (empty (include "bellwether.usesEtcd" .)))
   "lease" (include "bellwether.leaseName" .)
-  "container" $config.sidecar.name
+  "container" ($wrapped | default $config.sidecar.name)
+  "wraps" (not (empty $wrapped))
   "serviceAccount" (include "bellwether.serviceAccountName" .)
   "labelled" $label.enabled
   "hasToken" (eq (include "bellwether.hasToken" .) "true")
@@ -48,7 +50,7 @@ several values, or a value with the cluster.
   "leader" ($label.leader | default $preset.leader)
   "follower" (kindIs "string" $label.follower | ternary $label.follower $preset.follower)
   "tls" (hasPrefix "https://" ($config.etcd.endpoints | default list | first | default "" | lower))
-  "native" (eq $config.sidecar.mode "native" | or (and (eq $config.sidecar.mode "auto") (semverCompare ">=1.29-0" $version)))
+  "native" (eq $config.sidecar.mode "native" | or (and (eq $config.sidecar.mode "auto") (semverCompare ">=1.29-0" $version)) | and (empty $wrapped))
   "timings" (include "bellwether.timings" (merge (pick $deputy "leaseTtl") $config.timings) | fromYaml)
   "deputy" $deputy
   "apiPorts" (include "bellwether.apiPorts" . | fromYamlArray)
@@ -66,6 +68,14 @@ several values, or a value with the cluster.
 {{- $lastRelease := max $timings.drainTimeout (add $timings.failoverTime (mul 2 $timings.attemptTimeout)) -}}
 {{- $spare := empty $deputy | ternary 15 (add 10 (max 5 (div (add $lastRelease 999) 1000))) -}}
 {{- $_ := set $settings "graceSeconds" (ternary (add $settings.releaseSeconds $spare) $grace (kindIs "invalid" $grace)) -}}
+{{- if $wrapped -}}
+  {{- $_ := set $timings "stopTimeout" (include "bellwether.stopTimeout" (list $timings $config.sidecar) | int64) -}}
+  {{- /* Without Bellwether the program would have the pod's whole grace period, so by default it gets all that the release leaves. */ -}}
+  {{- if not $config.timings.drainTimeout -}}
+    {{- $unused := sub (max $settings.graceSeconds .podGraceSeconds) $settings.releaseSeconds | max 0 -}}
+    {{- $_ := set $timings "drainTimeout" (add $timings.drainTimeout (mul 1000 $unused)) -}}
+  {{- end -}}
+{{- end -}}
 {{- toYaml $settings -}}
 {{- end }}
 
@@ -231,6 +241,9 @@ several values, or a value with the cluster.
   {{- $faults = append $faults (printf "timings.leaseTtl is too short for two attempts at a renewal: keepaliveInterval %s + 2 × attemptTimeout %s + safetyMargin %s = %s > %s. Raise leaseTtl, or lower the others"
     (include "bellwether.span" $timings.keepaliveInterval) (include "bellwether.span" $timings.attemptTimeout) (include "bellwether.span" $timings.safetyMargin)
     (include "bellwether.span" $sum) (include "bellwether.span" $ttl)) -}}
+{{- else if gt (add $sum $timings.stopTimeout) $ttl -}}
+  {{- $faults = append $faults (printf "timings.leaseTtl %s is too short for exec.container, whose program must be dead before the lock expires: a renewal and the safety margin take %s, and --stop-timeout takes %s. Raise timings.leaseTtl, or lower the others"
+    (include "bellwether.span" $ttl) (include "bellwether.span" $sum) (include "bellwether.span" $timings.stopTimeout)) -}}
 {{- end -}}
 {{- if gt (int64 $timings.answerValidity) (int64 $timings.drainTimeout) -}}
   {{- $faults = append $faults (printf "timings.answerValidity %s > drainTimeout %s, but a release must wait until the last answer has expired: raise drainTimeout, or lower answerValidity"

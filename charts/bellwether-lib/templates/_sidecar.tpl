@@ -91,12 +91,16 @@ volumeMounts:
 {{- end }}
 {{- end }}
 
-{{/* The flags in a list of arguments, as a map from the name without `--` to the value. */}}
+{{/* The flags in a list of arguments, as a map from the name without `--` to the value. The arguments of a wrapped program do not count. */}}
 {{- define "bellwether.flags" -}}
 {{- $flags := dict -}}
+{{- $ofProgram := false -}}
 {{- range . -}}
-  {{- $parts := toString . | trimPrefix "--" | splitn "=" 2 -}}
-  {{- $_ := set $flags $parts._0 ($parts._1 | default "") -}}
+  {{- $ofProgram = or $ofProgram (eq (toString .) "--") -}}
+  {{- if not $ofProgram -}}
+    {{- $parts := toString . | trimPrefix "--" | splitn "=" 2 -}}
+    {{- $_ := set $flags $parts._0 ($parts._1 | default "") -}}
+  {{- end -}}
 {{- end -}}
 {{- toYaml $flags -}}
 {{- end }}
@@ -137,12 +141,15 @@ argument, but ignores an unknown variable. It would run with the long lease and 
 {{- define "bellwether.initContainers" -}}
 {{- if (include "bellwether.settings" . | fromYaml).native -}}
 - {{ include "bellwether.sidecar" . | nindent 2 | trim }}
+{{- else if include "bellwether.execName" . -}}
+{{- include "bellwether.checkCallerWraps" . -}}
+- {{ include "bellwether.execInitContainer" . | nindent 2 | trim }}
 {{- end -}}
 {{- end }}
 
 {{/* The sidecar as an item of `containers`, or nothing if it is a native sidecar. Put it after the application. */}}
 {{- define "bellwether.containers" -}}
-{{- if not (include "bellwether.settings" . | fromYaml).native -}}
+{{- if not (or (include "bellwether.settings" . | fromYaml).native (include "bellwether.execName" .)) -}}
 - {{ include "bellwether.sidecar" . | nindent 2 | trim }}
 {{- end -}}
 {{- end }}
@@ -158,13 +165,15 @@ token, with election.neverLead, and if the user's own flags or variables set one
   {{- if or (ne (include "bellwether.hasToken" .) "true") $config.election.neverLead -}}
     {{- $target = "" -}}
   {{- end -}}
+  {{- /* Under `bellwether exec`, flags such as --app-health-interval are for --command-health. */ -}}
+  {{- $end := empty (include "bellwether.execName" .) | ternary "" "(=|$)" -}}
   {{- range $config.sidecar.extraArgs -}}
-    {{- if regexMatch "^--(app-health|never-lead)" (toString .) -}}
+    {{- if regexMatch (print "^--(app-health|never-lead)" $end) (toString .) -}}
       {{- $target = "" -}}
     {{- end -}}
   {{- end -}}
   {{- range $config.sidecar.extraEnv -}}
-    {{- if regexMatch "^BELLWETHER_(APP_HEALTH|NEVER_LEAD)" .name -}}
+    {{- if regexMatch (print "^BELLWETHER_(APP_HEALTH|NEVER_LEAD)" $end) .name -}}
       {{- $target = "" -}}
     {{- end -}}
   {{- end -}}
@@ -209,7 +218,7 @@ once. Kubernetes 1.28 sends SIGTERM to both together.
   "SAFETY_MARGIN" $config.timings.safetyMargin
   "RECONNECT_WINDOW" $config.timings.reconnectWindow
   "ANSWER_VALIDITY" $config.timings.answerValidity
-  "DRAIN_TIMEOUT" $config.timings.drainTimeout
+  "DRAIN_TIMEOUT" ($config.timings.drainTimeout | default (and $settings.wraps (include "bellwether.span" $settings.timings.drainTimeout)))
   "EPOCH" (int64 $config.election.epoch | toString | trimPrefix "0")
   "HTTP" (join "," $config.http.listen)
   "ALLOW_REMOTE_RESIGN" (ternary "true" "" $config.http.allowRemoteResign)
@@ -220,7 +229,7 @@ once. Kubernetes 1.28 sends SIGTERM to both together.
   "APP_HEALTH_FAILURES" ($probed | ternary (int $health.failures | toString) "")
   "APP_HEALTH_SUCCESSES" ($probed | ternary (int $health.successes | toString) "")
   "APP_HEALTH_START_GRACE" $health.startGrace
-  "CONTAINER_NAME" (and $pod (not $endsEarly) | ternary $settings.container "")
+  "CONTAINER_NAME" (and $pod (not $endsEarly) | or $settings.wraps | ternary $settings.container "")
   "STATE_DIR" (ternary (include "bellwether.stateDir" .) "" (eq (include "bellwether.keepsState" (index . 0)) "true"))
 }}
 {{- if $value }}

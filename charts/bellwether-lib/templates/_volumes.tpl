@@ -1,6 +1,10 @@
 {{/* Items of the pod's `volumes`: the token, the store's certificates and password, the state. Only the sidecar mounts them. */}}
 {{- define "bellwether.volumes" -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
+{{- if $settings.wraps -}}
+- name: bellwether-binary
+  emptyDir: {}
+{{ end -}}
 {{- if $settings.hasToken -}}
 {{ include "bellwether.tokenVolume" . }}
 {{ end -}}
@@ -83,6 +87,10 @@ reads PostgreSQL's for each new connection.
 {{- end -}}
 {{- if eq (include "bellwether.keepsState" (index . 0)) "true" -}}
   {{- $mounts = append $mounts (dict "name" "bellwether-state" "mountPath" (include "bellwether.stateDir" .)) -}}
+{{- end -}}
+{{- if include "bellwether.execName" (index . 0) -}}
+  {{- /* The same path as in the sidecar's image, so that the probes and the manual's commands work in both. */ -}}
+  {{- $mounts = append $mounts (dict "name" "bellwether-binary" "mountPath" "/bellwether" "subPath" "bellwether" "readOnly" true) -}}
 {{- end -}}
 {{- toYaml $mounts -}}
 {{- end }}

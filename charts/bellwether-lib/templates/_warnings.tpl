@@ -3,6 +3,7 @@ For NOTES.txt: what a deputy needs, each wide right that no policy limits, and a
 */}}
 {{- define "bellwether.warnings" -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
+{{- include "bellwether.execNotes" (list . $settings) -}}
 {{- include "bellwether.deputyNotes" $settings -}}
 {{- include "bellwether.rolloutGateNotes" (list .config $settings) -}}
 {{- $rights := list -}}

@@ -40,7 +40,7 @@ If the chart has turned its workload off, so that the text is empty, the result 
 NOTE: the pods use the service account {{ $settings.serviceAccount }}, so they lack the pull secrets, permissions and cloud identity of the account default.
   If your application needs those, give them to an account of its own, and set that as the pod's serviceAccountName.
   {{- end -}}
-  {{- if and $settings.hasToken (not (hasKey $pod "automountServiceAccountToken")) }}
+  {{- if and $settings.hasToken (not $settings.wraps) (not (hasKey $pod "automountServiceAccountToken")) }}
 
 NOTE: only the sidecar has a token for the Kubernetes API. If your application calls that API, set automountServiceAccountToken: true in the pod.
   {{- end -}}
@@ -87,10 +87,13 @@ cloud identity may depend. Takes a list of the caller's arguments and the worklo
   {{- end -}}
   {{- $_ := set (set $account "name" $own) "create" false -}}
 {{- end -}}
+{{- /* A pod without a grace period has 30 s. */ -}}
 {{- merge $arguments (dict
   "name" (toString $workload.metadata.name)
   "workloadName" (toString $workload.metadata.name)
   "withoutPods" (eq (toString $workload.spec.replicas) "0")
+  "podContainers" $pod.containers
+  "podGraceSeconds" ($pod.terminationGracePeriodSeconds | default 30)
   "hostNetwork" (not (empty $pod.hostNetwork))
   "runAsRoot" (eq (toString ($pod.securityContext).runAsUser) "0")
 ) | toYaml -}}
@@ -123,7 +126,7 @@ cloud identity may depend. Takes a list of the caller's arguments and the worklo
 {{- $portNames := list -}}
 {{- range (include "bellwether.sidecar" $arguments | fromYaml).ports }}{{ $portNames = append $portNames .name }}{{ end -}}
 {{- range $container := concat ($pod.spec.initContainers | default list) $pod.spec.containers -}}
-  {{- if eq (toString .name) $settings.container -}}
+  {{- if eq (toString .name) $arguments.config.sidecar.name -}}
     {{- $faults = append $faults (printf "the pod already has a container named %q: remove it if it is the sidecar, or else change Bellwether's sidecar.name" .name) -}}
   {{- end -}}
   {{- range $port := .ports -}}
@@ -146,6 +149,7 @@ cloud identity may depend. Takes a list of the caller's arguments and the worklo
 {{- /* `serviceAccount` is the deprecated name of `serviceAccountName`. */ -}}
 {{- $spec := omit (last .) "serviceAccount" -}}
 {{- $settings := include "bellwether.settings" $arguments | fromYaml -}}
+{{- $_ := set $spec "containers" (include "bellwether.wrappedContainers" (list $arguments $spec.containers) | fromYamlArray) -}}
 {{- $lists := dict "initContainers" "initContainers" "containers" "containers" "volumes" "volumes" "imagePullSecrets" "pullSecrets" "topologySpreadConstraints" "nodeSpread" -}}
 {{- range $spec.topologySpreadConstraints -}}
   {{- if eq (toString .topologyKey) "kubernetes.io/hostname" -}}
@@ -162,8 +166,7 @@ cloud identity may depend. Takes a list of the caller's arguments and the worklo
 {{- if and $settings.hasToken (not $spec.automountServiceAccountToken) -}}
   {{- $_ := set $spec "automountServiceAccountToken" false -}}
 {{- end -}}
-{{- /* A pod without the field has 30 s. */ -}}
-{{- $_ := set $spec "terminationGracePeriodSeconds" (max $settings.graceSeconds ($spec.terminationGracePeriodSeconds | default 30)) -}}
+{{- $_ := set $spec "terminationGracePeriodSeconds" (max $settings.graceSeconds $arguments.podGraceSeconds) -}}
 {{- toYaml $spec -}}
 {{- end }}
 

@@ -162,6 +162,9 @@ Ends the rendering if values contradict each other. Includes the library's check
     {{- end -}}
   {{- end -}}
 {{- end -}}
+{{- if ($values.exec).container -}}
+  {{- $faults = append $faults "exec.container is set, but workload.kind is None, and neither injection nor a pasted sidecar can wrap a command: let this chart create the workload, or use the library chart or the plain manifest in docs/exec-kubernetes.md" -}}
+{{- end -}}
 {{- if or (not $values.serviceAccount.create) (eq $values.serviceAccount.name "default") -}}
   {{- $faults = append $faults "serviceAccount names an existing account, but with workload.kind None the release needs its own, for `helm test`: remove serviceAccount.create and serviceAccount.name, and name your workload's account in rbac.serviceAccounts" -}}
 {{- end -}}

@@ -111,6 +111,7 @@ target port is replaced by its number, because the library does not know the con
   "config" $config
   "name" (include "bellwether.app.fullname" .)
   "labels" (include "bellwether.app.labels" . | fromYaml)
+  "podContainers" ($hasWorkload | ternary .Values.containers list)
   "hostNetwork" .Values.hostNetwork
   "runAsRoot" (eq (toString .Values.podSecurityContext.runAsUser) "0")
 -}}

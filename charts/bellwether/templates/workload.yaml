@@ -107,12 +107,15 @@ spec:
         {{- include "bellwether.app.completedContainers" (list $ .) | nindent 8 }}
         {{- end }}
         {{- with $sidecar }}
+        {{- if not (include "bellwether.execName" $bellwether) }}
         # The last one: it starts after the application's init containers have ended, and the application starts when it listens.
+        {{- end }}
         {{- . | nindent 8 }}
         {{- end }}
       {{- end }}
       containers:
-        {{- include "bellwether.app.completedContainers" (list . .Values.containers) | nindent 8 }}
+        {{- $containers := include "bellwether.app.completedContainers" (list . .Values.containers) | fromYamlArray }}
+        {{- include "bellwether.wrappedContainers" (list $bellwether $containers) | nindent 8 }}
         {{- with include "bellwether.containers" $bellwether }}
         {{- . | nindent 8 }}
         {{- end }}

@@ -37,6 +37,20 @@ impl OwnChart {
         Ok(manifests(&self.helm.run("shop", &arguments)?.stdout)?.into_iter().map(|it| it.object).collect())
     }
 
+    /// Installs or upgrades the release `demo`.
+    pub fn upgrade(&self, namespace: &str, workload: &str, values: &Value) -> Result<()> {
+        self.helm.run(namespace, &["upgrade", "--install", "demo", self.with_values(workload, values)?]).map(drop)
+    }
+
+    /// Replaces the call of `bellwether.workload` with another template of the library.
+    pub fn including(self, template: &str) -> Result<Self> {
+        fs::write(
+            self.folder.path().join("templates/workload.yaml"),
+            TEMPLATE.replace("bellwether.workload", template),
+        )?;
+        Ok(self)
+    }
+
     /// Writes the chart's values, and returns its path.
     fn with_values(&self, workload: &str, values: &Value) -> Result<&str> {
         let values = json!({"workload": workload, "elector": values});
@@ -133,7 +147,7 @@ fn an_upgrade_to_another_lock_is_refused_until_the_pods_are_stopped() -> Result<
     let upgrade = |workload: &str, election: &str| {
         let values =
             json!({"election": {"name": election}, "lock": {"kind": "lease"}, "admissionPolicy": {"enabled": false}});
-        own.helm.run(&namespace, &["upgrade", "--install", "demo", own.with_values(workload, &values)?])
+        own.upgrade(&namespace, workload, &values)
     };
     upgrade(&web, "demo-shop")?;
     for kind in ["Deployment", "StatefulSet"] {
@@ -141,5 +155,5 @@ fn an_upgrade_to_another_lock_is_refused_until_the_pods_are_stopped() -> Result<
         ensure!(refusal.contains(r#"add "name" "demo-shop""#) && refusal.contains("election.epoch to 1)"), "{refusal}");
     }
     upgrade(&web.replace(r#""selector""#, r#""replicas":0,"selector""#), "demo-shop")?;
-    upgrade(&web, "").map(drop)
+    upgrade(&web, "")
 }

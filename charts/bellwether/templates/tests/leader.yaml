@@ -13,6 +13,11 @@ image of a release whose `status` reads only etcd.
   {{- $_ := set $config "election" (omit $config.election "priority" "preferAfter") -}}
   {{- $_ := unset $config "leaderPort" -}}
   {{- $_ := unset $config "heartbeat" -}}
+  {{- if $settings.wraps -}}
+    {{- $_ := unset $config "exec" -}}
+    {{- /* It may fit only into the longer drain timeout of a wrapped program. */ -}}
+    {{- $_ := set $config.timings "answerValidity" "" -}}
+  {{- end -}}
   {{- /* The failover time must be shorter than the lease, which may be in the flags that are removed below. */ -}}
   {{- with $settings.deputy.leaseTtl -}}
     {{- $_ := set $config.timings "leaseTtl" . -}}

@@ -5,14 +5,13 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
-use serde_json::Value;
-use support::Host;
+use anyhow::{Result, ensure};
 use support::amount::trials;
 use support::cluster::Cluster;
 use support::lab::NetworkNamespace;
 
 use crate::deputy::{REPAIR, TWO_NODES, lose_the_leader, refusals_during, wait_for_deputy};
+use crate::nodes::Unplugged;
 use crate::scenario::{POLL_INTERVAL, Scenario};
 use crate::watching::ONLY_LOOKS;
 
@@ -25,23 +24,6 @@ const HANDOVER_MAX: Duration = Duration::from_secs(2);
 const LONG_OUTAGE: Duration = Duration::from_mins(3);
 /// Longer than the default lease.
 const SHORT_OUTAGE: Duration = Duration::from_secs(20);
-
-/// A node without its cable, until this is dropped.
-struct Unplugged(Host);
-
-impl Unplugged {
-    fn node_of(pod: &Value) -> Result<Self> {
-        let node = Cluster::node(pod["spec"]["nodeName"].as_str().context("the pod has no node")?)?;
-        node.unplug()?;
-        Ok(Self(node))
-    }
-}
-
-impl Drop for Unplugged {
-    fn drop(&mut self) {
-        self.0.plug_in().ok();
-    }
-}
 
 #[test]
 fn a_deputy_replaces_the_leader_of_a_lost_node_within_seconds() -> Result<()> {

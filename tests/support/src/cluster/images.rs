@@ -39,7 +39,10 @@ impl Image {
         };
         let shell = node_binary("busybox")?;
         // The shell has all its tools built in.
-        let programs = ["bin/sh", "bin/busybox", "bin/wget"].map(|place| (&*shell, place));
+        let mut programs = ["bin/sh", "bin/busybox", "bin/wget"].map(|place| (&*shell, place)).to_vec();
+        // `exec.container` runs the sidecar's program in this image, and only a release build is static.
+        let libraries = libraries_of(&built_sidecar()?)?;
+        programs.extend(libraries.iter().map(|library| (Path::new(library), library.trim_start_matches('/'))));
         let busybox = Self::of_programs(folder, "busybox:1.37", &programs, r#"{"Cmd": ["sh"]}"#)?;
         let forever = r#"{"Entrypoint": ["/busybox", "sleep", "infinity"]}"#;
         let sandbox = Self::of_programs(folder, SANDBOX_IMAGE, &[(&shell, "busybox")], forever)?;
