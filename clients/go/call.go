@@ -46,26 +46,27 @@ type call struct {
 
 // answer has the fields of all routes. A pointer tells a missing field from 0.
 type answer struct {
-	Error      string
-	Term       *uint64
-	Epoch      uint64
-	Index      int
-	Owner      string
-	Version    string
-	Holder     string
-	State      string
-	Trouble    string
-	Yours      *bool
-	By         string
-	Slot       time.Time
-	Report     string
-	Warning    string
-	Shards     []listed
-	Stopping   []listed
-	Waited     milliseconds  `json:"waited_ms"`
-	ValidFor   milliseconds  `json:"valid_for_ms"`
-	KnownIn    *milliseconds `json:"known_in_ms"`
-	AskAgainIn *milliseconds `json:"ask_again_in_ms"`
+	Error       string
+	Term        *uint64
+	Epoch       uint64
+	Index       int
+	Owner       string
+	Version     string
+	Holder      string
+	State       string
+	Trouble     string
+	Yours       *bool
+	By          string
+	Slot        time.Time
+	Report      string
+	Warning     string
+	Shards      []listed
+	Stopping    []listed
+	Waited      milliseconds  `json:"waited_ms"`
+	ValidFor    milliseconds  `json:"valid_for_ms"`
+	StoppingFor milliseconds  `json:"stopping_for_ms"`
+	KnownIn     *milliseconds `json:"known_in_ms"`
+	AskAgainIn  *milliseconds `json:"ask_again_in_ms"`
 
 	status     int
 	sent       time.Time
@@ -106,18 +107,20 @@ func (c *call) givesUp(err error) error { return c.sidecar.givesUp(c.what, err) 
 
 // The parameters that older sidecars refuse, and what is missing without them. Those of one entry came together.
 var newerParameters = []struct {
+	route  string
 	names  []string
 	effect string
 }{
-	{[]string{"outcome"}, "no other replica takes over when the leader's work fails"},
-	{[]string{"retry_failed"}, "a failed run is not repeated"},
-	{[]string{"command_hash"}, "it cannot warn if two functions share a job's name"},
+	{"/leader", []string{"outcome"}, "no other replica takes over when the leader's work fails"},
+	{"/leader", []string{"stop_within"}, "a planned stop does not wait for the leader's work"},
+	{"/once", []string{"retry_failed"}, "a failed run is not repeated"},
+	{"/once", []string{"command_hash"}, "it cannot warn if two functions share a job's name"},
 	{
-		[]string{"stop_within", "busy", "leaving", "failing"},
+		"/shards", []string{"stop_within", "busy", "leaving", "failing"},
 		"a shard that must move waits only for its last answer, and no alert shows shards that fail",
 	},
 	// The application loses nothing, so nobody is warned.
-	{[]string{"pid", "program"}, ""},
+	{"/locks", []string{"pid", "program"}, ""},
 }
 
 // Those of them that this process has warned of.
@@ -137,10 +140,11 @@ func (c *call) send(ctx context.Context, method, target string, timeout time.Dur
 		return query.Has(name) && strings.HasPrefix(refusal.Error, `"`+name+`" is not a parameter`)
 	}
 	for _, newer := range newerParameters {
-		if !slices.ContainsFunc(newer.names, isRefused) {
+		if !strings.HasPrefix(path, newer.route) || !slices.ContainsFunc(newer.names, isRefused) {
 			continue
 		}
-		if _, hasWarned := refusedParameters.LoadOrStore(newer.names[0], nil); !hasWarned && newer.effect != "" {
+		_, hasWarned := refusedParameters.LoadOrStore(newer.route+"?"+newer.names[0], nil)
+		if !hasWarned && newer.effect != "" {
 			c.log.Warn("bellwether: the sidecar does not know " + newer.names[0] + ", so " + newer.effect + "; upgrade it")
 		}
 		// Without its exceptions, stopped would release shards whose work still runs.

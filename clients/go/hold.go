@@ -23,6 +23,8 @@ type Hold struct {
 	mutex    sync.Mutex
 	began    time.Time
 	deadline time.Time
+	// Nobody else gets the right before this time. Unlike the deadline, it still grows after the hold has ended.
+	keptUntil time.Time
 	// The hold ends this long before the deadline, so that the work has time to stop.
 	margin time.Duration
 	// Why the hold has ended. The first reason stays.
@@ -41,10 +43,12 @@ type grant struct {
 	index       int
 	from        time.Time
 	validity    time.Duration
+	// If it is set, the work must stop for this reason, and others are only kept out.
+	stopping error
 }
 
 func (a answer) grant() grant {
-	return grant{*a.Term, a.Epoch, a.Index, a.sent.Add(a.Waited.duration()), a.ValidFor.duration()}
+	return grant{*a.Term, a.Epoch, a.Index, a.sent.Add(a.Waited.duration()), a.ValidFor.duration(), nil}
 }
 
 func (g grant) deadline() time.Time { return g.from.Add(g.validity) }
@@ -63,7 +67,8 @@ func newHold(ctx context.Context, g grant, expired error) (context.Context, *Hol
 	ctx, signal := context.WithCancelCause(ctx)
 	return ctx, &Hold{
 		Term: g.term, Epoch: g.epoch, Index: g.index,
-		began: time.Now(), deadline: g.deadline(), margin: g.margin(), signal: signal, expired: expired,
+		began: time.Now(), deadline: g.deadline(), keptUntil: g.deadline(), margin: g.margin(),
+		signal: signal, expired: expired,
 	}
 }
 
@@ -118,7 +123,12 @@ func (h *Hold) end(reason error) error {
 func (h *Hold) extend(g grant) {
 	h.mutex.Lock()
 	defer h.mutex.Unlock()
-	if h.remaining() > 0 {
+	h.keptUntil = later(h.keptUntil, g.deadline())
+	switch {
+	case h.remaining() == 0:
+	case g.stopping != nil:
+		h.endFor(g.stopping)
+	default:
 		h.deadline, h.margin = later(h.deadline, g.deadline()), max(h.margin, g.margin())
 	}
 }
@@ -150,6 +160,22 @@ func (h *Hold) watch(ctx context.Context) bool {
 		}
 		sleep(ctx, left)
 	}
+}
+
+// After a pause of the process, the work is told late. It is not to blame if it returns within this time.
+const timeToReact = 250 * time.Millisecond
+
+// isOutlastedBy waits until the work is done, or nothing keeps others out any more. Call it when the hold has ended.
+func (h *Hold) isOutlastedBy(work context.Context) bool {
+	for left := timeToReact; left > 0; {
+		if sleep(work, left) != nil {
+			return false
+		}
+		h.mutex.Lock()
+		left = time.Until(h.keptUntil)
+		h.mutex.Unlock()
+	}
+	return !h.isTimeless
 }
 
 func later(a, b time.Time) time.Time {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,15 +16,29 @@ import (
 // After an error, a panic or a cancellation, another replica takes over unless this one has another worker.
 // All calls share one leadership.
 //
+// When the sidecar resigns or shuts down, the next leader waits until the work has returned ([StopWithin]).
+//
 // Its own errors are [ErrSetting], and [ErrUnavailable] if the sidecar has never answered. It logs them, and
 // an error of the work, so a go statement loses neither.
 func Lead(ctx context.Context, work Work) error { return packageSidecar().Lead(ctx, work) }
 
 // Lead is [Lead] with this sidecar.
-func (s *Sidecar) Lead(ctx context.Context, work Work) error {
+func (s *Sidecar) Lead(ctx context.Context, work Work) error { return s.LeadWith(ctx, work) }
+
+// LeadWith is [Lead] with the option [StopWithin].
+func LeadWith(ctx context.Context, work Work, options ...Option) error {
+	return packageSidecar().LeadWith(ctx, work, options...)
+}
+
+// LeadWith is [LeadWith] with this sidecar.
+func (s *Sidecar) LeadWith(ctx context.Context, work Work, options ...Option) error {
 	c, err := s.newCall("leadership", work)
 	if err != nil {
 		return err
+	}
+	limit, err := stopWithinOf(c.what, options)
+	if err != nil {
+		return c.givesUp(err)
 	}
 	defer s.leaders.Add(-1)
 	if s.leaders.Add(1) > 1 {
@@ -31,7 +46,7 @@ func (s *Sidecar) Lead(ctx context.Context, work Work) error {
 			"start all work in one call, or give each work a lock of its own")
 	}
 	for wasShort := false; ; {
-		l := &leadership{call: c, owner: newUUID(), wasShort: wasShort}
+		l := &leadership{call: c, owner: newUUID(), stopWithin: limit, wasShort: wasShort}
 		how, err := c.run(ctx, l, func(ctx context.Context, hold *Hold) error {
 			l.hold = hold
 			return work(ctx, hold)
@@ -43,10 +58,25 @@ func (s *Sidecar) Lead(ctx context.Context, work Work) error {
 	}
 }
 
+func stopWithinOf(what string, options []Option) (time.Duration, error) {
+	limit := defaultStopWithin
+	for _, option := range options {
+		if given, isKnown := option.(stopWithin); isKnown {
+			limit = time.Duration(given)
+		} else if option != nil {
+			return 0, newError(ErrSetting, "%s: the only option is StopWithin; leave out ValidFor and MaxConcurrent", what)
+		}
+	}
+	return limit, validateStopWithin(what, limit)
+}
+
 type leadership struct {
 	*call
-	owner string
-	hold  *Hold
+	owner      string
+	hold       *Hold
+	stopWithin time.Duration
+	// Whether other settings would have made the sidecar wait longer for the work.
+	isPlannedStop atomic.Bool
 	// Whether the last hold was short. One short hold is no failure: the sidecar may have been away.
 	wasShort bool
 	// The version of the last answer. Without it, the next answer comes at once.
@@ -55,8 +85,8 @@ type leadership struct {
 	isCrowded bool
 }
 
-func (l *leadership) poll(ctx context.Context, wait time.Duration) (answer, error) {
-	query := url.Values{"owner": {l.owner}}
+func (l *leadership) poll(ctx context.Context, wait time.Duration, query url.Values) (answer, error) {
+	query.Set("owner", l.owner)
 	if l.seen == "" {
 		wait = 0
 	} else {
@@ -79,7 +109,7 @@ func (l *leadership) poll(ctx context.Context, wait time.Duration) (answer, erro
 
 func (l *leadership) take(ctx context.Context) (grant, error) {
 	for {
-		a, err := l.poll(ctx, longestWait)
+		a, err := l.poll(ctx, longestWait, url.Values{})
 		if err == nil && a.status == http.StatusOK {
 			l.noteAnswer()
 			g := a.grant()
@@ -106,10 +136,10 @@ func (l *leadership) take(ctx context.Context) (grant, error) {
 
 // renew waits in the sidecar and not here, so that it hears of a stand-down at once.
 func (l *leadership) renew(ctx context.Context, last grant) (grant, error) {
-	a, err := l.poll(ctx, max(last.validity/4, shortestRenewal))
+	a, err := l.poll(ctx, max(last.validity/4, shortestRenewal), url.Values{"stop_within": {inQuery(l.stopWithin)}})
 	switch {
 	case a.status == http.StatusServiceUnavailable:
-		return grant{}, newError(ErrLost, "leadership is lost: this process no longer leads")
+		return l.stepDown(a, last)
 	case err != nil:
 		return grant{}, err
 	case *a.Term != last.term || a.Epoch != last.epoch:
@@ -118,10 +148,31 @@ func (l *leadership) renew(ctx context.Context, last grant) (grant, error) {
 	return a.grant(), nil
 }
 
+// stepDown reads a 503, which is final unless the sidecar waits for the work.
+func (l *leadership) stepDown(a answer, last grant) (grant, error) {
+	reason := newError(ErrLost, "leadership is lost: this process no longer leads")
+	if a.StoppingFor > 0 || l.stopWithin == 0 {
+		l.isPlannedStop.Store(true)
+	}
+	if a.StoppingFor == 0 {
+		return grant{}, reason
+	}
+	last.from, last.validity, last.stopping = a.sent.Add(a.Waited.duration()), a.StoppingFor.duration(), reason
+	return last, nil
+}
+
+func (l *leadership) warnOfLateWork() {
+	advice := "the sidecar could not wait for it, so make it stop sooner, or fence its writes"
+	if l.isPlannedStop.Load() {
+		advice = "make it stop sooner, or raise the shorter of StopWithin and the sidecar's --drain-timeout"
+	}
+	l.log.Warn("bellwether: the work has not returned in time, and another process may lead; " + advice)
+}
+
 func (l *leadership) pause(last grant, err error) time.Duration {
 	if err != nil {
 		return retryPause
-	} else if l.isCrowded {
+	} else if l.isCrowded || last.stopping != nil {
 		return min(retryPause, last.untilRenewal())
 	}
 	return 0

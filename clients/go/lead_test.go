@@ -96,7 +96,7 @@ func TestAStandbyWaitsInTheSidecar(t *testing.T) {
 		return reply{}
 	})
 	wantError(t, s.Lead(background, func(context.Context, *Hold) error {
-		s.await("seen=v200&wait=900000ms")
+		s.await("seen=v200&stop_within=30000ms&wait=900000ms")
 		return nil
 	}), nil)
 }
@@ -149,5 +149,36 @@ func TestALongPollThatEndsInOneFailureDoesNotWarn(t *testing.T) {
 	})
 	if wantError(t, s.Lead(background, nothing), nil); len(s.seen("is stopping")) > 0 {
 		t.Error(s.seen("WARN"))
+	}
+}
+
+func TestAPlannedStopIsRenewedUntilTheWorkHasReturned(t *testing.T) {
+	t.Parallel()
+	s := serve(t, func(r *http.Request) reply {
+		if isRenewal(r) {
+			return reply{503, `{"stopping_for_ms":3600000,` + leader(r, 503, 0, 0).body[1:]}
+		}
+		return lasting(r)
+	})
+	ctx, cancel := context.WithCancel(background)
+	defer cancel()
+	wantError(t, s.LeadWith(ctx, func(ctx context.Context, hold *Hold) error {
+		<-ctx.Done()
+		cancel()
+		s.awaitMore("seen=v503&stop_within=60000ms", 3)
+		if hold.Valid() || len(s.seen("DELETE")) > 0 {
+			t.Errorf("valid: %v, %q", hold.Valid(), s.seen("DELETE"))
+		}
+		return nil
+	}, StopWithin(time.Minute)), context.Canceled)
+	if s.await("DELETE"); parameter(s.await("GET"), "stop_within") != "" || len(s.seen("WARN")) > 0 {
+		t.Error(s.seen(""))
+	}
+}
+
+func TestLeadWithRefusesWrongOptions(t *testing.T) {
+	s := serve(t, lasting)
+	for _, option := range []Option{StopWithin(-1), ValidFor(time.Second), MaxConcurrent(1)} {
+		wantError(t, s.LeadWith(background, never(t), option), ErrSetting, "StopWithin")
 	}
 }

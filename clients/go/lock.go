@@ -90,7 +90,7 @@ func (l *lock) validate(name string) error {
 	case !isName(name):
 		why = wrongName
 	case l.wrongOption != "":
-		why = l.wrongOption + " is only for Shards; leave it out"
+		why = l.wrongOption + " is not for Lock; leave it out"
 	case l.wait != nil && *l.wait < 0:
 		why = fmt.Sprintf("Wait: %v is negative; use 0 for no wait, or leave it out for no limit", *l.wait)
 	case l.of < 1 || l.of > mostHolders:

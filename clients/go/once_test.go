@@ -162,7 +162,7 @@ func (twoJobs) cleanup(context.Context, *Hold) error { return nil }
 
 func TestEachFunctionHasItsOwnHashAndAnOldSidecarGetsNone(t *testing.T) {
 	t.Parallel()
-	refusedParameters.Delete("command_hash")
+	refusedParameters.Delete("/once?command_hash")
 	s := serve(t, func(request *http.Request) reply {
 		if request.URL.Query().Has("command_hash") {
 			return reply{400, `{"error":"\"command_hash\" is not a parameter of this call"}`}

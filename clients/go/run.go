@@ -11,6 +11,9 @@ import (
 // Near the end of a lease the answers get very short. This limits the rate of renewals then.
 const shortestRenewal = 10 * time.Millisecond
 
+// Longer than a usual clean-up, and shorter than the time that a process usually gets to stop.
+const slowCleanUp = 5 * time.Second
+
 var errTooLate = errors.New("the answer came too late to be of use; the machine may be too busy for its validity")
 
 var errNoReturn = errors.New("it has panicked or ended its goroutine")
@@ -59,7 +62,7 @@ func (c *call) run(ctx context.Context, r right, work Work) (how ending, err err
 	if hold.isTimeless = c.double != nil; hold.isTimeless {
 		c.double.OnLoss(func() { hold.end(newError(ErrLost, "%s is lost: the test has taken it away", c.what)) })
 	}
-	stopKeeping := c.keep(r, hold, first)
+	stopKeeping := c.keep(ctx, r, hold, first)
 	// These stay after a panic or runtime.Goexit.
 	how, err = failed, errNoReturn
 	defer func() {
@@ -122,16 +125,23 @@ func isCancellation(ctx context.Context, err error) bool {
 	return ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
 }
 
-// keep renews the right until stop is called or a refusal is final. It goes on after the hold has expired or the
+// keep renews the right until stop is called or a refusal is final. It goes on after the hold has ended or the
 // caller has cancelled, so that work that stops slowly still keeps others out.
-func (c *call) keep(r right, hold *Hold, last grant) (stop func()) {
+func (c *call) keep(caller context.Context, r right, hold *Hold, last grant) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Add(2)
+	running.Add(3)
+	go func() {
+		defer running.Done()
+		c.remindOfStop(ctx, caller, hold)
+	}()
 	go func() {
 		defer running.Done()
 		if hold.watch(ctx) {
 			c.log.Warn("bellwether: the right was not renewed in time; the work must stop", "term", hold.Term)
+		}
+		if l, leads := r.(*leadership); leads && hold.isOutlastedBy(ctx) {
+			l.warnOfLateWork()
 		}
 	}()
 	go func() {
@@ -157,6 +167,18 @@ func (c *call) keep(r right, hold *Hold, last grant) (stop func()) {
 	return func() {
 		cancel()
 		running.Wait()
+	}
+}
+
+// remindOfStop warns if the work goes on with a valid hold long after the caller has cancelled.
+func (c *call) remindOfStop(work, caller context.Context, hold *Hold) {
+	select {
+	case <-work.Done():
+	case <-caller.Done():
+	}
+	if sleep(work, slowCleanUp) == nil && hold.Valid() {
+		c.log.Warn("bellwether: the work has not returned " + slowCleanUp.String() + " after the call was cancelled; " +
+			"hold.Valid() stays true until it returns, so a loop must also check ctx.Err()")
 	}
 }
 

@@ -202,7 +202,7 @@ func TestEachCallLogsThatItGivesUp(t *testing.T) {
 
 func TestAnOldSidecarIsAskedAgainWithoutWhatItDoesNotKnow(t *testing.T) {
 	for _, newer := range newerParameters {
-		refusedParameters.Delete(newer.names[0])
+		refusedParameters.Delete(newer.route + "?" + newer.names[0])
 	}
 	s := serve(t, lasting)
 	s.unknown.Store([]string{"outcome", "retry_failed"})

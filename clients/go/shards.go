@@ -1,6 +1,7 @@
 package bellwether
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
@@ -71,13 +72,11 @@ func (s *Sidecar) Shards(ctx context.Context, group string, of int, work Work, o
 			option.applyToMember(m)
 		}
 	}
-	switch err = validateShards(c.what, of); {
+	switch err = cmp.Or(validateShards(c.what, of), validateStopWithin(c.what, m.stopWithin)); {
 	case !isName(group):
 		err = newError(ErrSetting, "%s: %s", c.what, wrongName)
 	case m.validFor < shortestShardsValidFor || m.validFor > longestValidFor:
 		err = newError(ErrSetting, "%s: ValidFor: %v is out of range; use 1 s to 1 h", c.what, m.validFor)
-	case m.stopWithin < 0 || m.stopWithin > longestStopWithin:
-		err = newError(ErrSetting, "%s: StopWithin: %v is out of range; use 0 to 1 h", c.what, m.stopWithin)
 	case m.maxConcurrent < 1:
 		err = newError(ErrSetting, "%s: MaxConcurrent: %d is out of range; use 1 or more, or leave it out for no limit",
 			c.what, m.maxConcurrent)

@@ -175,7 +175,7 @@ func TestAShardThatMustMoveIsBusyUntilItsWorkHasReturnedWhichEndsTheLongPoll(t *
 }
 
 func TestAnOldSidecarHearsOfNoStopWhileAShardIsBusyAndANewOneHearsEverythingAgain(t *testing.T) {
-	refusedParameters.Delete("stop_within")
+	refusedParameters.Delete("/shards?stop_within")
 	g := join(t, listing("v1", terms{0: 10, 1: 11}), nil)
 	s := g.started(2)
 	g.unknown.Store([]string{"busy", "stop_within"})
@@ -345,8 +345,8 @@ func TestWrongArgumentsOfShardsAreNamed(t *testing.T) {
 	wantError(t, s.Shards(background, "a", 8, nothing, nil, ValidFor(time.Second-1)), ErrSetting, "ValidFor")
 	wantError(t, s.Shards(background, "a", 8, nothing, StopWithin(-1)), ErrSetting, "StopWithin")
 	wantError(t, s.Shards(background, "a", 8, nothing, MaxConcurrent(0)), ErrSetting, "MaxConcurrent")
-	wantError(t, s.Lock(background, "a", nothing, StopWithin(0)), ErrSetting, "StopWithin", "only for Shards")
-	wantError(t, s.Lock(background, "a", nothing, MaxConcurrent(1)), ErrSetting, "MaxConcurrent", "only for Shards")
+	wantError(t, s.Lock(background, "a", nothing, StopWithin(0)), ErrSetting, "StopWithin", "not for Lock")
+	wantError(t, s.Lock(background, "a", nothing, MaxConcurrent(1)), ErrSetting, "MaxConcurrent", "not for Lock")
 	defer func() {
 		err, _ := recover().(error)
 		wantError(t, err, ErrSetting, "of: -1")

@@ -113,9 +113,9 @@ export class Answer {
     return list;
   }
 
-  /** From when and for how long a 200 of /leader, /locks or /shards is valid. */
-  validity() {
+  /** From when and for how long a 200 of /leader, /locks or /shards is valid, or the promise in another field. */
+  validity(field = "valid_for_ms") {
     // The sidecar's clock may run faster than this one.
-    return { from: Math.min(this.sent + this.number("waited_ms"), now()), validFor: this.number("valid_for_ms") };
+    return { from: Math.min(this.sent + this.number("waited_ms"), now()), validFor: this.number(field) };
   }
 }

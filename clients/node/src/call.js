@@ -17,15 +17,17 @@ export const LONG_POLL = 30_000;
 export const RETRY = 100;
 /** The parameters that older sidecars refuse, and what is missing without them. Those of one entry came together. */
 const NEWER_PARAMETERS = [
-  { names: ["outcome"], effect: "no other replica takes over when the leader's work fails" },
-  { names: ["retry_failed"], effect: "a failed run is not repeated" },
-  { names: ["command_hash"], effect: "it cannot warn if two functions share a job's name" },
+  { route: "/leader", names: ["outcome"], effect: "no other replica takes over when the leader's work fails" },
+  { route: "/leader", names: ["stop_within"], effect: "a planned stop does not wait for the leader's work" },
+  { route: "/once", names: ["retry_failed"], effect: "a failed run is not repeated" },
+  { route: "/once", names: ["command_hash"], effect: "it cannot warn if two functions share a job's name" },
   {
+    route: "/shards",
     names: ["stop_within", "busy", "leaving", "failing"],
     effect: "a shard that must move waits only for its last answer, and no alert shows shards that fail",
   },
   // The application loses nothing, so nobody is warned.
-  { names: ["pid", "program"], effect: "" },
+  { route: "/locks", names: ["pid", "program"], effect: "" },
 ];
 /** Those of them that this process has warned of. */
 const refusedParameters = new Set();
@@ -120,7 +122,7 @@ export class Call {
   async #send(request, timeout, signal) {
     const answer = await this.#transport.send(request, timeout, signal);
     const [, name = ""] = (answer.status === 400 && /^"(\w+)" is not a parameter/.exec(`${answer.body.error}`)) || [];
-    const newer = NEWER_PARAMETERS.find(({ names }) => names.includes(name));
+    const newer = NEWER_PARAMETERS.find(({ route, names }) => request.path.startsWith(route) && names.includes(name));
     if (!newer || request.query[name] === undefined) return answer;
     if (newer.effect && !refusedParameters.has(newer)) {
       refusedParameters.add(newer);

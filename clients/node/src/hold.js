@@ -1,3 +1,4 @@
+import timers from "node:timers";
 import { inspect } from "node:util";
 import { Alarm, now, sleepUntil } from "./clock.js";
 import { LostError } from "./errors.js";
@@ -8,6 +9,15 @@ export const RENEW_MIN = 10;
 const START_VALIDITY = 100;
 /** The sidecar counts work that has lasted so long as healthy. */
 const SHORT_HOLD = 5000;
+/** After a pause of the process, the work is told late. It is not to blame if it returns within this time. */
+const TIME_TO_REACT = 250;
+/** Longer than a usual clean-up, and shorter than the time that a process usually gets to stop. */
+const SLOW_CLEAN_UP = 5000;
+const IGNORES_THE_STOP =
+  `the work has not returned ${SLOW_CLEAN_UP / 1000} s after the call was stopped; ` +
+  "hold.valid() stays true until it returns, so a loop must also check hold.signal.aborted";
+/** They are taken before a test can fake them, so that a test that runs all timers causes no warning. */
+const { setTimeout, clearTimeout } = timers;
 
 /**
  * The right to do the work. Once it has ended, it stays so.
@@ -22,8 +32,8 @@ const SHORT_HOLD = 5000;
  */
 
 /**
- * What one 200 promises.
- * @typedef {{ from: number, validFor: number, renewAt: number }} Grant
+ * What one answer promises. With `stopping`, the work must stop for that reason, and others are only kept out.
+ * @typedef {{ from: number, validFor: number, renewAt: number, stopping?: string }} Grant
  */
 
 /**
@@ -33,6 +43,7 @@ const SHORT_HOLD = 5000;
  * @property {Grant} grant
  * @property {(stop: AbortSignal) => Promise<Grant | string | undefined>} renew A text is a final refusal.
  * @property {number} retry The pause after a renewal without a result.
+ * @property {() => string} [lateWarning] For work that still runs when others are no longer kept out.
  */
 
 /**
@@ -83,6 +94,8 @@ export class Lifetime {
   #warn;
   #deadline = 0;
   #margin = 0;
+  /** When work that still runs is late. Unlike the deadline, it still grows after the hold has ended. */
+  #lateAt = 0;
   /** The clock. For a hold of the double it stands still. */
   #now = now;
   #began = now();
@@ -126,7 +139,14 @@ export class Lifetime {
 
   /** @param {Grant} grant */
   extend(grant) {
-    if (this.remaining()) this.#add(grant);
+    if (this.remaining() && grant.stopping) this.end(grant.stopping);
+    if (this.ended) this.#lateAt = Math.max(this.#lateAt, grant.from + grant.validFor);
+    else this.#add(grant);
+  }
+
+  /** Call it after the end. */
+  lateIn() {
+    return this.#lateAt - this.#now();
   }
 
   remaining() {
@@ -142,6 +162,7 @@ export class Lifetime {
 
   /** @param {string} why */
   end(why) {
+    if (!this.ended) this.#lateAt = Math.max(this.#deadline, this.#now() + TIME_TO_REACT);
     this.ended ??= new LostError(`${this.#call.subject}: the hold has ended: ${why}`);
     this.told.abort(this.ended);
   }
@@ -167,14 +188,33 @@ export class Lifetime {
 }
 
 /**
- * Goes on after the hold has ended by time, so that work which stops slowly still keeps others out.
+ * Ends the hold on time, and then warns once if the work is late.
+ * @param {import("./call.js").Call} call
+ * @param {Right} right
+ * @param {Lifetime} lifetime
+ */
+function alarmFor(call, { lateWarning }, lifetime) {
+  let hasWarned = false;
+  return new Alarm(() => {
+    const endsIn = lifetime.endsIn();
+    if (!lifetime.ended || !lateWarning || hasWarned) return endsIn;
+    if (lifetime.lateIn() > 0) return lifetime.lateIn();
+    hasWarned = true;
+    call.warn(lateWarning());
+    return Infinity;
+  });
+}
+
+/**
+ * Goes on after the hold has ended, so that work which stops slowly still keeps others out.
  * @param {import("./call.js").Call} call
  * @param {Right} right
  * @param {Lifetime} lifetime
  * @param {AbortSignal} stop
  */
 async function keep(call, right, lifetime, stop) {
-  const alarm = new Alarm(() => lifetime.endsIn());
+  const alarm = alarmFor(call, right, lifetime);
+  stop.addEventListener("abort", () => alarm.clear());
   let next = right.grant.renewAt;
   while (!stop.aborted) {
     alarm.set();
@@ -189,7 +229,6 @@ async function keep(call, right, lifetime, stop) {
     if (result) lifetime.extend(result);
     next = result?.renewAt ?? now() + right.retry;
   }
-  alarm.clear();
 }
 
 /**
@@ -214,7 +253,12 @@ export async function runWork(call, right, work) {
   const { signal } = call;
   const lifetime = new Lifetime(call, right.grant, (text) => call.warn(text));
   const hold = lifetime.hold(right.numbers);
-  const cancel = () => lifetime.told.abort(signal?.reason);
+  /** @type {NodeJS.Timeout | undefined} */
+  let reminder;
+  const cancel = () => {
+    reminder = setTimeout(() => hold.valid() && call.warn(IGNORES_THE_STOP), SLOW_CLEAN_UP);
+    lifetime.told.abort(signal?.reason);
+  };
   signal?.addEventListener("abort", cancel);
   const stop = new AbortController();
   const kept = call.isDouble ? undefined : keep(call, right, lifetime, stop.signal);
@@ -223,6 +267,7 @@ export async function runWork(call, right, work) {
     return await judge(call, lifetime, hold, work);
   } finally {
     signal?.removeEventListener("abort", cancel);
+    clearTimeout(reminder);
     lifetime.end("the work has returned");
     stop.abort();
     await kept;

@@ -1,9 +1,10 @@
 import { inspect } from "node:util";
 import { Call, LONG_POLL, prepare, RETRY } from "./call.js";
-import { now } from "./clock.js";
+import { HOUR, now } from "./clock.js";
+import { duration } from "./connection.js";
 import { SettingError } from "./errors.js";
 import { isWorthStarting, quarter, RENEW_MIN, resultOf, runWork } from "./hold.js";
-import { checkOptions, checkWork } from "./settings.js";
+import { checkDuration, checkOptions, checkWork, STOP_WITHIN } from "./settings.js";
 
 /** After so many such answers in a row, neither the end of a lease nor one pause explains them. */
 const SHORT_ANSWERS = 5;
@@ -14,9 +15,16 @@ const RETURNED_LATE =
 const SECOND_CALL =
   "this process has another call of it, and only one can lead; " +
   "start all work in one call, or give each work a lock of its own";
+const NOT_LEADING = "this process no longer leads";
+/** What helps if the work returns too late. */
+const AFTER_A_LOSS = "the sidecar could not wait for it, so make it stop sooner, or fence its writes";
+const AFTER_A_PLANNED_STOP =
+  "make it stop sooner, or raise the shorter of stopWithin and the sidecar's --drain-timeout";
 
 /**
  * @typedef {object} LeadershipOptions
+ * @property {number} [stopWithin] For how many milliseconds a sidecar that resigns or shuts down waits for the work to
+ *   return. By default 30000. The sidecar's --drain-timeout also limits the wait.
  * @property {AbortSignal} [signal] Ends the wait, or tells the work to stop. The call rejects with its reason.
  */
 
@@ -28,9 +36,12 @@ const SECOND_CALL =
  * @returns {Promise<Awaited<T>>}
  */
 export async function lead(client, work, options = {}) {
-  prepare(client, SUBJECT, () => {
-    checkOptions(options, ["signal"]);
-    checkWork(work, options.signal);
+  const stopWithin = prepare(client, SUBJECT, () => {
+    checkOptions(options, ["stopWithin", "signal"]);
+    const { stopWithin = STOP_WITHIN, signal } = options;
+    checkWork(work, signal);
+    checkDuration("stopWithin", stopWithin, 0, HOUR);
+    return stopWithin;
   });
   let wasShort = false;
   for (;;) {
@@ -40,7 +51,7 @@ export async function lead(client, work, options = {}) {
     let failure;
     try {
       if (client.leaders++ > 0) call.warn(SECOND_CALL);
-      const right = await take(call).catch((error) => {
+      const right = await take(call, stopWithin).catch((error) => {
         mayHold = !(error instanceof SettingError);
         call.givesUp(error);
         throw error;
@@ -71,9 +82,10 @@ export async function lead(client, work, options = {}) {
  * @param {string | undefined} seen Without it, the answer comes at once.
  * @param {number} wait
  * @param {AbortSignal | undefined} signal
+ * @param {string} [stopWithin] Only while the work runs.
  */
-async function poll(call, seen, wait, signal) {
-  const query = { owner: call.id, seen };
+async function poll(call, seen, wait, signal, stopWithin) {
+  const query = { owner: call.id, seen, stop_within: stopWithin };
   const answer = await call.ask({ method: "GET", path: "/leader", query, wait: seen ? wait : 0 }, [200, 503], signal);
   if (!answer) return undefined;
   if (answer.body.leading !== (answer.status === 200)) throw answer.wrong("leading");
@@ -82,21 +94,25 @@ async function poll(call, seen, wait, signal) {
   // A sidecar with too many waiting requests answers at once, with the same version.
   const next = answer.sent + (version === seen ? Math.min(wait, RETRY) : RENEW_MIN);
   const grant = answer.status === 200 ? { ...answer.validity(), renewAt: next } : undefined;
-  return { version, next, grant, fence: answer.fence() };
+  const stopping = answer.body.stopping_for_ms
+    ? { ...answer.validity("stopping_for_ms"), renewAt: next, stopping: NOT_LEADING }
+    : undefined;
+  return { version, next, grant, stopping, fence: answer.fence() };
 }
 
 /**
  * @param {Call} call
+ * @param {number} stopWithin
  * @returns {Promise<import("./hold.js").Right>}
  */
-async function take(call) {
+async function take(call, stopWithin) {
   /** @type {string | undefined} */
   let seen;
   let shortAnswers = 0;
   for (;;) {
     const state = await poll(call, seen, LONG_POLL, call.signal);
     if (state?.grant && isWorthStarting(state.grant)) {
-      return rightOf(call, state.grant, state.fence, state.version);
+      return rightOf(call, state.grant, state.fence, state.version, stopWithin);
     }
     shortAnswers = state?.grant ? shortAnswers + 1 : 0;
     if (shortAnswers === SHORT_ANSWERS) {
@@ -116,25 +132,31 @@ async function take(call) {
  * @param {import("./hold.js").Grant} grant
  * @param {{ term: bigint, epoch: bigint }} fence
  * @param {string | undefined} version
+ * @param {number} stopWithin
  * @returns {import("./hold.js").Right}
  */
-function rightOf(call, grant, fence, version) {
+function rightOf(call, grant, fence, version, stopWithin) {
   let { validFor } = grant;
+  let advice = AFTER_A_LOSS;
   return {
     numbers: { ...fence, index: 0 },
     grant,
     retry: RETRY,
+    lateWarning: () => `the work has not returned in time, and another process may lead; ${advice}`,
     async renew(stop) {
       const seen = version;
       // After a failure there is no time left to wait.
       version = undefined;
-      const state = await poll(call, seen, Math.max(RENEW_MIN, quarter(validFor)), stop);
+      const state = await poll(call, seen, Math.max(RENEW_MIN, quarter(validFor)), stop, duration(stopWithin));
       if (!state) return undefined;
-      if (!state.grant) return "this process no longer leads";
-      if (state.fence.term !== fence.term || state.fence.epoch !== fence.epoch) return "a new term has begun";
+      if (state.stopping || (!state.grant && stopWithin === 0)) advice = AFTER_A_PLANNED_STOP;
+      const next = state.grant ?? state.stopping;
+      if (!next) return NOT_LEADING;
+      const isSameTerm = state.fence.term === fence.term && state.fence.epoch === fence.epoch;
+      if (state.grant && !isSameTerm) return "a new term has begun";
       version = state.version;
-      validFor = state.grant.validFor;
-      return state.grant;
+      validFor = next.validFor;
+      return next;
     },
   };
 }

@@ -9,6 +9,8 @@ const SOCKET_PATH_BYTES = 107;
 const NAME_BYTES = 200;
 /** The sidecar's default for `valid_for`. */
 export const VALID_FOR = 5000;
+/** The default for `stopWithin`, which is also the time that Kubernetes gives a pod to stop. */
+export const STOP_WITHIN = 30_000;
 
 /** @typedef {{ text: string, target: { host: string, port: number } | { socketPath: string } }} Address */
 

@@ -4,13 +4,20 @@ import { Call, LONG_POLL, prepare, RETRY, WARN_EVERY } from "./call.js";
 import { HOUR, now } from "./clock.js";
 import { duration } from "./connection.js";
 import { grantOf, isLate, RENEW_MIN } from "./hold.js";
-import { check, checkDuration, checkName, checkOf, checkOptions, checkWork, VALID_FOR } from "./settings.js";
+import {
+  check,
+  checkDuration,
+  checkName,
+  checkOf,
+  checkOptions,
+  checkWork,
+  STOP_WITHIN,
+  VALID_FOR,
+} from "./settings.js";
 import { WorkerPool } from "./worker-pool.js";
 
 /** The sidecar's own limits. */
 const [OF_MAX, VALID_FOR_MIN] = [10_240, 1000];
-/** The default, which is also the time that Kubernetes gives a pod to stop. */
-const STOP_WITHIN = 30_000;
 /** Most work stops within this time. One request then reports all of it, and no long poll is cut. */
 const PATIENCE = 10;
 /** A conflict lasts as long as a rollout, and each try is a write to the store. */

@@ -188,3 +188,24 @@ for (const [kind, call] of Object.entries(KINDS)) {
     assert.equal(await call(sidecar, () => "done", { signal: caller.signal }), "done");
   });
 }
+
+test("a planned stop is renewed until the work has returned, and only late work is logged", async (t) => {
+  let stopping = { stopping_for_ms: 1000 };
+  const script = (request) => (request.query.seen ? [503, { ...standby(request)[1], ...stopping }] : grant(request));
+  const { sidecar, clock, requests, warnings, asked } = await stage(t, script);
+  const caller = new AbortController();
+  const work = async (hold) => {
+    await told(hold);
+    caller.abort();
+    for (clock.now of [900, 1800]) await asked(requests.length + 3);
+    assert.deepEqual([hold.valid(), requests.some(givesBack), warnings], [false, false, []]);
+    stopping = {};
+    await asked(requests.length + 1);
+    clock.now = 2800;
+    while (warnings.length === 0) await sleep(10);
+  };
+  await assert.rejects(sidecar.leadership(work, { signal: caller.signal }), { name: "AbortError" });
+  assert.deepEqual([requests[0].query.stop_within, requests[1].query.stop_within], [undefined, "30000ms"]);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /stopWithin and the sidecar's --drain-timeout/);
+});

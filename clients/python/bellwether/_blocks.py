@@ -100,7 +100,7 @@ class Block:
                 loop.call_soon_threadsafe(self._tell_loss)
 
         if hold and (task := current_task()):
-            self._canceller = Canceller(task, hold, self._keeper.right.label)
+            self._canceller = Canceller(task, hold, self._keeper.right.label, lambda: self._keeper.reports_slow_work)
             hold.on_lost(tell_loop)
         return hold
 

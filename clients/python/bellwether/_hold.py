@@ -19,6 +19,7 @@ SHORT_HOLD = 5
 
 EXPIRED = "it was not renewed in time: the sidecar or its store is away, or this process was paused"
 FORKED = "it belongs to the process that forked this one"
+NOT_LEADING = "this process no longer leads"
 RETURNED = "the work has returned"
 STOPPED = "the call ends"
 
@@ -32,6 +33,8 @@ class Grant(NamedTuple):
     # On the monotonic clock, and never later than the moment of the sidecar's answer.
     given: float
     validity: float
+    # The work must stop, and the sidecar keeps others out for this validity.
+    is_stopping: bool = False
 
     def is_fresh(self) -> bool:
         return Clock.now() < self.ends()
@@ -55,6 +58,8 @@ class Hold:
         self._pid = os.getpid()
         self._began, self._deadline = Clock.now(), grant.given + grant.validity
         self._margin = grant.validity * MARGIN
+        # Nobody else gets the right before this time. Unlike the deadline, it still grows after the hold has ended.
+        self._kept_until = self._deadline
         self._why_ended = ""
         self._wake = Flag()
         self._callbacks: list[Callable[[], object]] | None = []
@@ -103,7 +108,10 @@ class Hold:
         return self._why_ended == EXPIRED and self._ends() - self._began < SHORT_HOLD
 
     def _extend(self, grant: Grant) -> None:
-        if self.valid():
+        self._kept_until = max(self._kept_until, grant.given + grant.validity)
+        if grant.is_stopping:
+            self._end(NOT_LEADING)
+        elif self.valid():
             self._deadline = max(self._deadline, grant.given + grant.validity)
             self._margin = max(self._margin, grant.validity * MARGIN)
 

@@ -13,12 +13,16 @@ import threading
 from concurrent.futures import Future
 from contextlib import closing, suppress
 
+from ._clock import Clock
 from ._errors import Error, Lost, Stopped, log, warn
 from ._hold import EXPIRED, FORKED, RETURNED, STOPPED, Grant, Hold, call_back
 from ._http import Aborted
-from ._rights import Ending, Refused, Right
+from ._rights import Ending, Leader, Refused, Right
 from ._stop import Stop
 from ._threads import Flag, on_real_thread
+
+# After a pause of the process, the work is told late. It is not to blame if it returns within this time.
+TIME_TO_REACT = 0.25
 
 
 class Keeper:
@@ -35,6 +39,8 @@ class Keeper:
         self._error: Exception | None = None
         self._was_stopped_waiting = False
         self.has_failed_to_renew = False
+        # The sidecar has waited for the work, or the work has been reported as late.
+        self.reports_slow_work = False
         self._ending = Ending.CANCELLED
         self._wait_is_over = Flag()
         self._left = Flag()
@@ -107,11 +113,23 @@ class Keeper:
         why = hold._why_ended
         if why == RETURNED or self.is_inherited():
             return
+        told = Clock.now()
         call_back(hold._take_callbacks())
         if why == EXPIRED:
             log.warning("%s has ended: %s; if this repeats, raise %s", self.right.label, why, self.right.VALIDITY)
         elif why != STOPPED and self.right.LOSS_IS_ERROR:
             log.warning("%s has ended: %s", self.right.label, why)
+        if isinstance(self.right, Leader) and self._is_work_late(hold, told):
+            self.reports_slow_work = True
+            text = "leadership: the work has not returned in time, and another process may lead; %s"
+            log.warning(text, self.right.advice)
+
+    def _is_work_late(self, hold: Hold, told: float) -> bool:
+        """Waits until the work has returned, or nothing keeps others out any more."""
+        while (left := max(hold._kept_until, told + TIME_TO_REACT) - Clock.now()) > 0:
+            if self._left.wait(left) or self.is_inherited():
+                return False
+        return True
 
     def _ask(self) -> None:
         try:
@@ -148,6 +166,7 @@ class Keeper:
                 grant = self.right.renew(grant)
                 if (grant.term, grant.epoch) != (hold.term, hold.epoch):
                     raise Refused("another term has begun")
+                self.reports_slow_work |= grant.is_stopping
                 hold._extend(grant)
         except Aborted:
             raise

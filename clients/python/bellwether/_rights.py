@@ -14,7 +14,7 @@ from urllib.parse import quote
 
 from ._clock import Clock
 from ._errors import Busy, Lost, SettingError, Unavailable, warn
-from ._hold import Grant
+from ._hold import NOT_LEADING, Grant
 from ._http import Aborted, Foreign
 from ._process import this_process
 from ._requests import NO_ANSWER, TIMEOUT, TOO_OLD, Answer, Contact, Requests
@@ -33,6 +33,9 @@ LONGEST_WAIT = 30
 GIVE_BACK_TIMEOUT = 1
 # How each release of the sidecar begins its refusal while the run of an earlier scheduled time lasts.
 STILL_RUNNING = "the last run is still running"
+# What helps if a leader's work returns too late.
+AFTER_A_LOSS = "the sidecar could not wait for it, so make it stop sooner, or fence its writes"
+AFTER_A_PLANNED_STOP = "make it stop sooner, or raise the shorter of stop_within and the sidecar's --drain-timeout"
 
 
 class Refused(Exception):
@@ -132,8 +135,10 @@ class Leader(Right):
     # After so many such answers in a row, neither the end of a lease nor one pause explains them.
     USELESS_ANSWERS = 5
 
-    def __init__(self, contact: Contact) -> None:
+    def __init__(self, contact: Contact, stop_within: float) -> None:
         super().__init__(contact, "leadership", "/leader")
+        self._stop_within = stop_within
+        self.advice = AFTER_A_LOSS
         self._seen = ""
         self._not_before = 0.0
         self._pid = os.getpid()
@@ -167,15 +172,23 @@ class Leader(Right):
 
     def renew(self, last: Grant) -> Grant:
         while True:
-            answer = self._poll(max(last.validity * RENEW_AFTER, SHORTEST_PAUSE))
+            wait = max(last.validity * RENEW_AFTER, SHORTEST_PAUSE)
+            answer = self._poll(wait, stop_within=milliseconds(self._stop_within))
             if answer.status == 200:
                 return _grant(answer)
-            if answer.status != NO_ANSWER:
-                raise Refused("this process no longer leads")
+            if answer.status == NO_ANSWER:
+                continue
+            is_waited_for = "stopping_for_ms" in answer.body
+            if is_waited_for or not self._stop_within:
+                self.advice = AFTER_A_PLANNED_STOP
+            if not is_waited_for:
+                raise Refused(NOT_LEADING)
+            given = answer.sent + answer.seconds("waited_ms")
+            return last._replace(given=given, validity=answer.seconds("stopping_for_ms"), is_stopping=True)
 
-    def _poll(self, wait: float) -> Answer:
+    def _poll(self, wait: float, **parameters: str) -> Answer:
         self.requests.pause(self._not_before - Clock.now())
-        seen, query = self._seen, {"owner": self._id}
+        seen, query = self._seen, {"owner": self._id, **parameters}
         if seen:
             query.update(wait=milliseconds(wait), seen=seen)
         answer = self.requests.ask("GET", self._path, query, wait if seen else 0)

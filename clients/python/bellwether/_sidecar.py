@@ -19,6 +19,8 @@ from ._stop import Event
 DEFAULT_API = "http://127.0.0.1:4040"
 # The sidecar's limits for `of`.
 MOST_HOLDERS, MOST_SHARDS = 1024, 10_240
+# It is also the time that Kubernetes gives a pod to stop.
+STOP_WITHIN = 30
 
 
 def shard_of(key: str, of: int) -> int:
@@ -44,14 +46,18 @@ class Sidecar:
         self._last: Contact | None = None
         self._stand_in: Contact | None = None
 
-    def leadership(self, *, stop: Event | None = None) -> Leadership:
+    def leadership(self, *, stop_within: Duration = STOP_WITHIN, stop: Event | None = None) -> Leadership:
         """Waits until this process is the one leader among all processes of all replicas.
 
         A loss is no error. A `with` block ends for good. A decorated function is called again in each new hold,
         until it returns or raises an error while its hold lasts. All functions share one leadership.
         After `stop` the function returns None, and a `with` block that has not begun raises Stopped.
+
+        When the sidecar resigns or shuts down, the hold ends at once. The next leader then waits until the work has
+        returned, for at most `stop_within` and the sidecar's --drain-timeout.
         """
-        return Leadership(lambda: Leader(self._contact()), check.event(stop))
+        to_stop = check.seconds("stop_within", stop_within, 0, HOUR)
+        return Leadership(lambda: Leader(self._contact(), to_stop), check.event(stop))
 
     def lock(
         self,
@@ -108,7 +114,7 @@ class Sidecar:
         of: int,
         valid_for: Duration = 5,
         *,
-        stop_within: Duration = 30,
+        stop_within: Duration = STOP_WITHIN,
         max_concurrent: int | None = None,
         stop: Event | None = None,
     ) -> Shards:

@@ -29,10 +29,12 @@ def current_task() -> asyncio.Task[Any] | None:
 
 
 class Canceller:
-    """Create it when the work begins."""
+    """Create it when the work begins. `is_watched` says whether somebody else reports work that stops slowly."""
 
-    def __init__(self, task: asyncio.Task[Any], hold: Hold, label: str) -> None:
-        self.task, self._hold, self._label = task, hold, label
+    def __init__(
+        self, task: asyncio.Task[Any], hold: Hold, label: str, is_watched: Callable[[], bool] = lambda: False
+    ) -> None:
+        self.task, self._hold, self._label, self._is_watched = task, hold, label, is_watched
         self.has_cancelled = self._has_left = False
         self._earlier = self._with_own = self._count()
         self._wait_until = math.inf
@@ -72,8 +74,8 @@ class Canceller:
         """A task that is being cancelled already may go on for a while, but not beyond its last answer."""
         if self._is_over():
             return
-        self._wait_until = min(self._wait_until, self._hold._ends(), Clock.now() + SLOW_CLEAN_UP)
-        left = self._wait_until - Clock.now()
+        self._wait_until = min(self._wait_until, Clock.now() + SLOW_CLEAN_UP)
+        left = min(self._wait_until, self._hold._kept_until - self._hold._margin) - Clock.now()
         if left > 0 and self.is_requested():
             # It may be a timeout within the work, which is soon taken back.
             self.task.get_loop().call_later(min(left, TICK), self.tell_loss)
@@ -101,7 +103,7 @@ class Canceller:
         return self._has_left or self.task.done()
 
     def _warn(self) -> None:
-        if not self._is_over():
+        if not self._is_over() and not self._is_watched():
             log.warning("%s: the work has not returned %d s after it was cancelled", self._label, SLOW_CLEAN_UP)
 
 

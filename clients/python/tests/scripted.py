@@ -80,6 +80,7 @@ class Case(unittest.TestCase):
         self.patch("bellwether._requests.TIMEOUT", 10 * LONG)
         self.patch("bellwether._rights.TIMEOUT", 10 * LONG)
         self.patch("bellwether._rights.GIVE_BACK_TIMEOUT", LONG)
+        self.patch("bellwether._keeper.TIME_TO_REACT", 10 * LONG)
         self.patch("bellwether._rights.Owner.RETRY", 0.001)
         self.patch("bellwether._rights.Run.RETRY", 0.001)
         self.patch("bellwether._requests._missed", {})

@@ -1,0 +1,58 @@
+"""A sidecar that steps down, and waits for the leader's work."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from unittest import skipIf
+
+from scripted import LONG, PATIENCE, Case, Reply, yes
+
+STOPPING: Reply = 503, {"leading": False, "version": "v2", "waited_ms": 0, "stopping_for_ms": 3 * LONG * 1000}
+UNKNOWN: Reply = 400, {"error": '"stop_within" is not a parameter of this call'}
+# Several times as long as the package needs to cancel a task.
+MOMENT = 0.15
+
+
+class PlannedStops(Case):
+    def test_the_hold_ends_at_once_and_the_requests_go_on_until_the_work_has_returned(self) -> None:
+        self.script = [yes()]
+        with self.sidecar.leadership() as hold:
+            self.silence()(STOPPING)
+            self.assertTrue(hold.wait(PATIENCE))
+            self.silence()(STOPPING)
+            self.silence()
+            self.assertEqual((hold.remaining(), self.given_back()), (0, []))
+        self.assertEqual([it.query.get("stop_within") for it in self.requests], [None, *["30000ms"] * 3, None])
+        self.assertEqual(self.warnings, [])
+
+    def test_an_old_sidecar_is_asked_again_without_the_parameter(self) -> None:
+        self.script = [yes(), UNKNOWN, yes(), UNKNOWN]
+        with self.sidecar.leadership() as hold:
+            self.silence()
+            self.assertTrue(hold.valid())
+            self.assertNotIn("stop_within", self.requests[-1].query)
+        (warning,) = self.warnings
+        self.assertIn("a planned stop does not wait", warning)
+
+    @skipIf(sys.version_info < (3, 11), "a task does not count its cancellations")
+    def test_the_clean_up_of_a_cancelled_task_may_outlast_the_last_200(self) -> None:
+        steps = []
+
+        @self.sidecar.leadership()
+        async def lead() -> None:
+            try:
+                for task in asyncio.all_tasks():
+                    task.cancel()
+                await asyncio.sleep(LONG)
+            finally:
+                self.silence()(STOPPING)
+                self.silence()
+                self.skipped += LONG
+                await asyncio.sleep(MOMENT)
+                steps.append("cleaned up")
+
+        self.patch("bellwether._tasks.SLOW_CLEAN_UP", 10 * LONG)
+        self.script = [yes()]
+        self.assertRaises(asyncio.CancelledError, asyncio.run, lead())
+        self.assertEqual(steps, ["cleaned up"])
