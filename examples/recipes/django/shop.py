@@ -1,8 +1,8 @@
 """A view that numbers invoices without gaps, and the leader's work."""
 
+import atexit
 import os
 import threading
-import time
 from contextlib import suppress
 
 import bellwether
@@ -24,26 +24,38 @@ def new_invoice(request: HttpRequest) -> HttpResponse:
 
 
 urlpatterns = [path("invoices", new_invoice)]
+stopping = threading.Event()
 
 
-@bellwether.leadership()
+def work() -> None:
+    pass  # In place of one piece of your work.
+
+
+@bellwether.leadership(stop=stopping)
 def lead() -> None:
     hold = bellwether.current()
     print(f"leading {os.getpid()} {hold.term}", flush=True)
     try:
         while not hold.wait(1):
-            pass  # In place of your work.
+            work()
     finally:
         connections.close_all()  # Django closes only those of requests.
 
 
 def keep_leading() -> None:
-    while True:
+    while not stopping.is_set():
         # The package logs the error. It would end the thread, and this process would never lead again.
         with suppress(Exception):
             lead()
-        time.sleep(30)  # Meanwhile another worker leads, or another replica.
+        stopping.wait(30)  # Meanwhile another worker leads, or another replica.
 
 
 def start_leading() -> None:
-    threading.Thread(target=keep_leading, daemon=True).start()
+    leader = threading.Thread(target=keep_leading, daemon=True)
+    leader.start()
+
+    # Django has no hook for a shutdown, and the exit of the process would cut the running piece short.
+    @atexit.register
+    def stop() -> None:
+        stopping.set()
+        leader.join()

@@ -15,36 +15,48 @@ INBOX = Path(os.environ.get("INBOX", "."))
 stopping = threading.Event()
 
 
-@bellwether.leadership(stop=stopping)
-def lead() -> None:
-    """It has a thread of its own, so the work may block, and the lead is kept until the work has returned.
+def work() -> None:
+    os.listdir(INBOX)  # In place of one piece of your work. It may block.
 
-    An `async def` would be cancelled, and give the lead back while a thread of `asyncio.to_thread` still works.
+
+async def work_async() -> None:
+    await asyncio.sleep(0)  # In place of one piece that uses the same async clients as your routes.
+
+
+@bellwether.leadership(stop=stopping, stop_within=30)
+def lead(loop: asyncio.AbstractEventLoop) -> None:
+    """It has a thread of its own, because an `async def` would be cancelled in the middle of a piece.
+
+    After a resignation or SIGTERM, the next leader waits for the running piece, but only for `stop_within` and the
+    sidecar's --drain-timeout (10 s by default). If the sidecar crashes or loses its lock, nobody waits.
     """
     hold = bellwether.current()
     print(f"leading {os.getpid()} {hold.term}", flush=True)
     while not hold.wait(0.1):
-        os.listdir(INBOX)  # In place of one short piece of your work. For a coroutine: asyncio.run(work())
+        work()
+        if hold.valid():
+            # An async client works only on the loop that has opened its connections, so asyncio.run() would fail.
+            asyncio.run_coroutine_threadsafe(work_async(), loop).result()
 
 
-def keep_leading() -> None:
+def keep_leading(loop: asyncio.AbstractEventLoop) -> None:
     while not stopping.is_set():
         # The package logs the error. It would end the thread, and this process would never lead again.
         with suppress(Exception):
-            lead()
+            lead(loop)
         stopping.wait(30)  # Meanwhile another worker leads, or another replica.
 
 
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     stopping.clear()  # Tests start the application more than once.
-    leader = threading.Thread(target=keep_leading, daemon=True)
+    leader = threading.Thread(target=keep_leading, args=[asyncio.get_running_loop()], daemon=True)
     leader.start()
     try:
         yield
     finally:
         stopping.set()
-        await asyncio.to_thread(leader.join)  # The work stops, and the lead is given back.
+        await asyncio.to_thread(leader.join)  # Waits for the running piece. Close your clients after this line.
 
 
 app = FastAPI(lifespan=lifespan)

@@ -25,11 +25,15 @@ def tick() -> None:
     print(f"tick {os.getpid()} {bellwether.current().term}\n", end="", flush=True)
 
 
+def work() -> None:
+    print(f"leading {os.getpid()} {bellwether.current().term}\n", end="", flush=True)  # In place of one piece.
+
+
 @bellwether.leadership(stop=stopping)
 def lead() -> None:
     hold = bellwether.current()
     while not hold.wait(0.1):
-        print(f"leading {os.getpid()} {hold.term}\n", end="", flush=True)
+        work()
 
 
 def keep_leading() -> None:
