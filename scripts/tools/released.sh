@@ -2,9 +2,13 @@
 # Builds the latest release from its commit, for the upgrade tests.
 : "${root:?}"
 
+# This is 0.3.0, although 0.4.0 is newer. Only with 0.3.0 do the tests meet a sidecar that knows neither moved leases nor
+# deputies, and that refuses all newer parameters of the packages.
 readonly latest_release=40be6a8
 # A commit whose test programs in tests/clients/actors use all four calls of the packages of that release.
 readonly actors_for_release=65568a45
+# The packages of 0.4.0 are tested too, with their own actors.
+readonly release_0_4=055d90e
 
 # Uses the crates that were compiled for the tests. For that it needs their target folder, their profile and their
 # features. An example gets the features of the dev-dependencies, and does not replace today's program. The core gets another
@@ -33,6 +37,8 @@ find_released() {
     # The packages need no build, so a folder that lacks them is not built again.
     [[ -d $found/clients ]] || git -C "$root" archive "$latest_release" clients | tar -x -C "$found" || return 1
     [[ -d $found/tests ]] || git -C "$root" archive "$actors_for_release" tests/clients/actors | tar -x -C "$found" || return 1
+    [[ -d $found/0.4 ]] ||
+      git -C "$root" archive --prefix=0.4/ "$release_0_4" clients tests/clients/actors | tar -x -C "$found" || return 1
   fi
   printf '%s\n' "$found"
 }

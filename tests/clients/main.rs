@@ -7,6 +7,7 @@ mod double;
 mod examples;
 mod jest;
 mod own_tests;
+mod planned_stops;
 mod program;
 mod recipes;
 mod replicas;

@@ -68,6 +68,8 @@ pub enum Step {
     OldSidecar,
     /// The package is the latest release. Rivals have today's.
     OldPackage,
+    /// The same with the package of 0.4.0.
+    PackageOf04,
     /// The row needs what the sidecar of the latest release lacks.
     NewSidecar,
     /// The same for the package, or for its actor.
@@ -126,6 +128,8 @@ pub enum Step {
     Waits(Worker),
     /// The same for three short validities.
     KeepsWaiting(Worker),
+    /// The same for one and a half. After 5 s, Python would cancel the clean-up of a task again.
+    OutlastsAnAnswer(Worker),
     /// Its work starts, and the hold is valid.
     Works(Worker),
     /// The same for so many shards.
@@ -148,6 +152,8 @@ pub enum Step {
     Logged(Worker, &'static str),
     /// It has printed exactly one warning with this text.
     WarnedOnce(Worker, &'static str),
+    /// Its warning about slow work names the settings that make a planned stop wait longer.
+    Advised(Worker),
     /// It has printed no warning with this text.
     NotLogged(Worker, &'static str),
     Returns(Worker),

@@ -24,6 +24,11 @@ const LATE: &str = "has not returned in time";
 const ONE_AT_A_TIME: Step = Options(r#"{"max_concurrent": 1}"#);
 /// Shorter than an answer, so the last answer decides.
 const STOP_AT_ONCE: Step = Options(r#"{"stop_within_ms": 0}"#);
+/// No stall of the machine uses these times up.
+const STOP_SLOWLY: Step = Options(r#"{"stop_within_ms": 600000}"#);
+const DRAIN_SLOWLY: Step = Flag("--drain-timeout", "10m");
+/// All warnings about slow work have these words.
+const SLOW: &str = "has not returned";
 const AGAIN: Step = Options(r#"{"again": true}"#);
 
 macro_rules! scenarios {
@@ -113,6 +118,34 @@ scenarios! {
     a_resignation_hands_the_work_over {
         Leadership, Long: [Works(A), Waits(B), Resign(A), Told(A), Works(B)];
     }
+    a_planned_stop_waits_for_work_that_outlasts_its_answer {
+        Leadership, Short: [NewPackage, NewSidecar, DRAIN_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB), Resign(A),
+            Told(A), KeepsWaiting(RivalB), HeedSignal(A), Works(RivalB), NotLogged(A, SLOW)];
+        Leadership, Short: [NewPackage, NewSidecar, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB),
+            Cancel(A), Told(A), Terminate(A), OutlastsAnAnswer(RivalB), HeedSignal(A),
+            Cancelled(A), Works(RivalB), SidecarExits(A), NotLogged(A, SLOW)];
+        // A process that no longer asks is not waited for.
+        Leadership, Short: [NewPackage, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Terminate(A), Told(A),
+            Freeze(A), Works(RivalB)];
+        Leadership, Long: [NewPackage, STOP_SLOWLY, Works(A), Waits(RivalB), Resign(A), Told(A), Works(RivalB)];
+    }
+    work_that_outlasts_a_planned_stop_is_logged_once_with_what_to_raise {
+        Leadership, Short: [NewPackage, NewSidecar, DRAIN_SLOWLY, Options(r#"{"stop_within_ms": 3000}"#), Works(A),
+            IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB), GoesOn(RivalB), WarnedOnce(A, SLOW), Advised(A)];
+        Leadership, Short: [NewPackage, NewSidecar, Flag("--drain-timeout", "3s"), STOP_SLOWLY, Works(A),
+            IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB), WarnedOnce(A, LATE), Advised(A)];
+        Leadership, Short: [NewPackage, DRAIN_SLOWLY, STOP_AT_ONCE, Works(A), IgnoreSignal(A), Terminate(A), Told(A),
+            Works(RivalB), WarnedOnce(A, LATE), Advised(A)];
+    }
+    work_that_outlasts_a_loss_is_logged_once {
+        Leadership, Short: [NewPackage, Works(A), IgnoreSignal(A), Kill(A), Told(A), Works(RivalB), GoesOn(RivalB),
+            WarnedOnce(A, SLOW), NotLogged(A, "--drain-timeout")];
+    }
+    a_planned_stop_with_a_released_sidecar_or_package_waits_only_for_the_last_answer {
+        Leadership, Short: [OldSidecar, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), GoesOn(A), IgnoreSignal(A), Terminate(A),
+            Told(A), Works(RivalB), WarnedOnce(A, LATE), WarnedOnce(A, "upgrade"), NotLogged(A, "shard")];
+        Leadership, Short: [PackageOf04, DRAIN_SLOWLY, Works(A), IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB)];
+    }
     sigterm_hands_the_work_over_and_the_sidecar_may_return {
         Leadership, Long: [Works(A), Waits(RivalB), Terminate(A), Told(A), Works(RivalB),
             Restart(A), Terminate(RivalB), Told(RivalB), Works(A)];
@@ -197,6 +230,11 @@ scenarios! {
         Shards, Long: [OldPackage, Works(A), Terminate(A), Told(A), Works(RivalB)];
         Once, Long: [OldPackage, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
     }
+    a_package_of_0_4_works_with_this_sidecar {
+        Leadership | Lock, Long: [PackageOf04, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
+        Leadership | Shards, Long: [PackageOf04, Works(A), Terminate(A), Told(A), Works(RivalB)];
+        Once, Long: [PackageOf04, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
+    }
     // Each language spells an option in its own way, so a text has only the end of its name.
     a_setting_that_can_never_work_is_an_error {
         Leadership, Default: [Flag("--answer-validity", "50ms"), Raises(A, "setting", "--answer-validity")];
@@ -204,7 +242,8 @@ scenarios! {
         Once, Long: [Options(r#"{"every_ms": null, "schedule": "0 2 * * *", "timezone": "Mars/Olympus"}"#),
             Raises(A, "setting", "Mars/Olympus")];
         Shards, Long: [Options(r#"{"of": 20000}"#), Raises(A, "setting", "20000")];
-        Shards, Long: [NewPackage, Options(r#"{"stop_within_ms": 7200000}"#), Raises(A, "setting", "ithin")];
+        Leadership | Shards, Long: [NewPackage, Options(r#"{"stop_within_ms": 7200000}"#),
+            Raises(A, "setting", "ithin")];
         Shards, Long: [NewPackage, Options(r#"{"max_concurrent": 0}"#), Raises(A, "setting", "oncurrent")];
     }
     the_work_of_a_shard_is_called_again_after_a_return_and_after_an_error {
@@ -286,6 +325,21 @@ fn each_kind_has_rows_for_each_order_of_the_double_and_for_both_sides_of_the_rel
     }
 }
 
+/// In Python, `stop` ends the hold, so a loop around `valid` ends by itself.
+#[test]
+fn work_that_goes_on_after_a_stop_learns_what_to_check_besides_valid() -> Result<()> {
+    with_installed(&[Runner::Node, Runner::Go], |runners| {
+        let settings = [(Leadership, NewSidecar), (Lock, NewSidecar), (Once, NewSidecar), (Leadership, Double)];
+        let trials: Vec<_> = runners.iter().flat_map(|&runner| settings.map(|it| (runner, it))).collect();
+        in_parallel(&trials, |&(runner, (kind, sidecar))| {
+            let warned = WarnedOnce(A, if runner == Runner::Go { "ctx.Err()" } else { "hold.signal.aborted" });
+            let steps = [sidecar, Works(A), IgnoreSignal(A), Cancel(A), Told(A), warned, HeedSignal(A), Cancelled(A)];
+            let mut trial = Trial::new(runner, kind, Long, None)?;
+            trial.take(&steps).with_context(|| format!("{runner}, {kind}\n{}", trial.output()))
+        })
+    })
+}
+
 #[test]
 fn control_the_audit_finds_the_two_leaders_of_two_elections() -> Result<()> {
     const STEPS: [Step; 4] = [Works(A), OtherElection, Works(RivalB), IsValid(A)];
@@ -304,7 +358,7 @@ mod soak {
     use anyhow::{Result, ensure};
 
     use super::SCENARIOS;
-    use crate::trial::{Version, WITH_THE_OLD_PACKAGE, WITH_THE_OLD_SIDECAR, play};
+    use crate::trial::{Version, WITH_THE_OLD_PACKAGE, WITH_THE_OLD_SIDECAR, WITH_THE_PACKAGE_OF_04, play};
 
     fn play_all(version: Version) -> Result<()> {
         let errors = SCENARIOS.iter().filter_map(|(name, rows)| play(name, rows, version).err());
@@ -321,5 +375,10 @@ mod soak {
     #[test]
     fn the_packages_of_the_latest_release_pass_the_table() -> Result<()> {
         play_all(WITH_THE_OLD_PACKAGE)
+    }
+
+    #[test]
+    fn the_packages_of_0_4_pass_the_table() -> Result<()> {
+        play_all(WITH_THE_PACKAGE_OF_04)
     }
 }

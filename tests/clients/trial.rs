@@ -40,9 +40,12 @@ pub type Version = fn(Kind, &[Step]) -> Option<Vec<Step>>;
 pub const AS_WRITTEN: Version = |_, steps| Some(steps.to_vec());
 pub const WITH_THE_OLD_SIDECAR: Version = |_, steps| with_the_release(Step::OldSidecar, Step::NewSidecar, steps);
 pub const WITH_THE_OLD_PACKAGE: Version = |_, steps| with_the_release(Step::OldPackage, Step::NewPackage, steps);
+pub const WITH_THE_PACKAGE_OF_04: Version = |_, steps| with_the_release(Step::PackageOf04, Step::NewPackage, steps);
+
+const RELEASES: [Step; 3] = [Step::OldSidecar, Step::OldPackage, Step::PackageOf04];
 
 fn with_the_release(old: Step, new: Step, steps: &[Step]) -> Option<Vec<Step>> {
-    let is_left_out = [new, Step::OldSidecar, Step::OldPackage].iter().any(|step| steps.contains(step));
+    let is_left_out = steps.iter().any(|step| *step == new || RELEASES.contains(step));
     (!is_left_out).then(|| [&[old], steps].concat())
 }
 
@@ -57,7 +60,7 @@ pub fn cases(rows: &[Row], version: Version) -> impl Iterator<Item = (Kind, Timi
 pub fn play(scenario: &str, rows: &[Row], version: Version) -> Result<()> {
     let cases: Vec<_> = cases(rows, version).collect();
     let needs = |step| cases.iter().any(|(_, _, steps)| steps.contains(&step));
-    if (needs(Step::OldSidecar) || needs(Step::OldPackage)) && released::program().is_none() {
+    if RELEASES.into_iter().any(needs) && released::program().is_none() {
         return skip(released::MISSING);
     }
     let server = needs(Step::InEtcd).then(|| block_on(EtcdServer::start_with(EtcdOptions::fast()))).transpose()?;
@@ -160,6 +163,7 @@ impl Trial {
             // `play` has started etcd, and has chosen the rows.
             Step::InEtcd | Step::NewSidecar | Step::NewPackage => {}
             Step::OldPackage => self.tree = released::folder().context(released::MISSING)?,
+            Step::PackageOf04 => self.tree = released::folder().context(released::MISSING)?.join("0.4"),
             Step::Double => self.options["double"] = json!("grants"),
             Step::OldSidecar => self.replicas.use_the_release()?,
             Step::NoSidecar => self.replicas.address = Address::Unused,
@@ -197,6 +201,7 @@ impl Trial {
 
             Step::Waits(worker) => self.is_silent(worker, A_WHILE)?,
             Step::KeepsWaiting(worker) => self.is_silent(worker, 3 * Timing::Short.validity())?,
+            Step::OutlastsAnAnswer(worker) => self.is_silent(worker, 3 * Timing::Short.validity() / 2)?,
             Step::Works(worker) => self.works(worker, 1)?,
             Step::WorksOn(worker, shards) => self.works(worker, shards)?,
             Step::IsValid(worker) => self.is_valid_at(worker, now() + A_WHILE)?,
@@ -208,6 +213,7 @@ impl Trial {
             Step::Warned(worker) => drop(self.warnings(worker, "")?),
             Step::Logged(worker, text) => drop(self.warnings(worker, text)?),
             Step::WarnedOnce(worker, text) => self.warned_once(worker, text)?,
+            Step::Advised(worker) => self.is_advised(worker)?,
             Step::NotLogged(worker, text) => self.has_not_logged(worker, text)?,
             Step::Cancelled(worker) => self.exits_after(worker, "cancelled", "")?,
             Step::Returns(worker) => self.exits_after(worker, "returned", "")?,
@@ -344,6 +350,12 @@ impl Trial {
 
     fn warned_once(&mut self, worker: Worker, text: &str) -> Result<()> {
         ensure!(self.warnings(worker, text)? == 1, Unexpected("warned again".into()));
+        Ok(())
+    }
+
+    fn is_advised(&mut self, worker: Worker) -> Result<()> {
+        let log = self.actor(worker)?.program.stderr();
+        ensure!(log.contains("ithin and the sidecar's --drain-timeout"), Unexpected("warned of a loss".into()));
         Ok(())
     }
 

@@ -76,7 +76,7 @@ function call() {
   const { name, of, schedule, timezone, valid_for_ms: validFor, retry_failed: retryFailed } = given;
   const { stop_within_ms: stopWithin, max_concurrent: maxConcurrent } = given;
   const { signal } = caller;
-  if (kind === "leadership") return sidecar.leadership(work, { signal });
+  if (kind === "leadership") return sidecar.leadership(work, { stopWithin, signal });
   if (kind === "lock") return sidecar.lock(name, work, { wait: given.wait_ms, of, validFor, signal });
   if (kind === "shards") return sidecar.shards(name, { of, validFor, stopWithin, maxConcurrent, signal }, work);
   const options = { schedule, timezone, every: given.every_ms, ttl: given.ttl_ms, retryFailed, signal };

@@ -104,6 +104,9 @@ func act(ctx context.Context, kind string, s settings) (ran bool, err error) {
 	}
 	switch kind {
 	case "leadership":
+		if s.StopWithin != nil {
+			return true, sidecar.LeadWith(ctx, work, bellwether.StopWithin(millis(*s.StopWithin)))
+		}
 		return true, sidecar.Lead(ctx, work)
 	case "lock":
 		var options []bellwether.LockOption
