@@ -24,7 +24,8 @@ fill_released() {
   git -C "$root" archive "$latest_release" | tar -x -C "$source" &&
     printf '\n[[example]]\nname = "released"\npath = "src/main.rs"\n' >>"$source/Cargo.toml" &&
     PROTOC=$(find_protoc) cargo build --quiet --locked --workspace --example released \
-      --config 'profile.dev.package."*".debug=false' --config build.incremental=false \
+      --config 'profile.dev.package."*".debug=false' --config build.incremental=false --config 'profile.dev.lto="off"' \
+      --config 'profile.dev.package."*".debug-assertions=false' --config 'profile.dev.package."*".overflow-checks=false' \
       --config profile.dev.package.bellwether-core.debug=false \
       --manifest-path "$source/Cargo.toml" --target-dir "$target" || return 1
   mv "$target/debug/examples/released" "$folder/bellwether" && mv "$source/charts" "$folder/charts" && rm -rf "$source"
