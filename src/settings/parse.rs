@@ -20,7 +20,6 @@ use super::timings::{check_timings, parse_timings};
 use super::work::{CommandFlags, check_kill_mode, parse_work};
 use crate::api::{HttpConfig, HttpListen};
 use crate::driver::ElectionConfig;
-use crate::election::Participation;
 use crate::health::PodHealthConfig;
 use crate::heartbeat::HeartbeatConfig;
 use crate::input::{Faults, Setting};
@@ -56,11 +55,7 @@ impl Config {
             check_kill_mode(command, work, timings, faults);
         }
         let related = flags.related();
-        let part = parse_part(&flags.part, &flags.app_health, &flags.work, faults);
-        if command.is_some() && part == Some(Participation::Observer) {
-            let why = "is set, and the command of bellwether exec would never run; leave it out, or use bellwether run";
-            faults.refuse(&[&flags.part.never_lead], why);
-        }
+        let part = parse_part(&flags.part, &flags.app_health, &flags.work, command, faults);
         let preference = parse_preference(&flags.preference, &related, part, faults);
         let (listen, allow_remote_resign, telemetry) = parse_listeners(&flags.http, faults);
         let leader_port = parse_port(&flags.leader_port, &related, part, &listen, environment, faults);

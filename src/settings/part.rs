@@ -1,7 +1,7 @@
 //! Whether this sidecar is a candidate or an observer.
 
 use super::app_health::AppHealthFlags;
-use super::work::WorkFlags;
+use super::work::{CommandFlags, WorkFlags};
 use crate::election::Participation;
 use crate::input::{Faults, Flag, Setting, Takes, flags};
 use crate::pod::{LabelOffReason, PodLabelConfig};
@@ -26,6 +26,7 @@ pub(super) fn parse_part(
     flags: &PartFlags,
     app_health: &AppHealthFlags,
     work: &WorkFlags,
+    command: Option<&CommandFlags>,
     faults: &mut Faults,
 ) -> Option<Participation> {
     if !faults.read_or(&flags.never_lead, false)? {
@@ -33,6 +34,10 @@ pub(super) fn parse_part(
     }
     for of_leaders_only in [&app_health.app_health, &work.on_lead, &work.on_stand_down] {
         flags.refuse_for_observer(of_leaders_only, faults);
+    }
+    if command.is_some() {
+        let why = "is set, and the command of bellwether exec would never run; leave it out, or use bellwether run";
+        faults.refuse(&[&flags.never_lead], why);
     }
     Some(Participation::Observer)
 }
