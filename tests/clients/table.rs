@@ -132,7 +132,7 @@ scenarios! {
     work_that_outlasts_a_planned_stop_is_logged_once_with_what_to_raise {
         Leadership, Short: [NewPackage, NewSidecar, DRAIN_SLOWLY, Options(r#"{"stop_within_ms": 3000}"#), Works(A),
             IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB), GoesOn(RivalB), WarnedOnce(A, SLOW), Advised(A)];
-        Leadership, Short: [NewPackage, NewSidecar, Flag("--drain-timeout", "3s"), STOP_SLOWLY, Works(A),
+        Leadership, Short: [NewPackage, NewSidecar, Flag("--drain-timeout", "5s"), STOP_SLOWLY, Works(A),
             IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB), WarnedOnce(A, LATE), Advised(A)];
         Leadership, Short: [NewPackage, DRAIN_SLOWLY, STOP_AT_ONCE, Works(A), IgnoreSignal(A), Terminate(A), Told(A),
             Works(RivalB), WarnedOnce(A, LATE), Advised(A)];

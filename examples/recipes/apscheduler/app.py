@@ -36,8 +36,8 @@ def lead() -> None:
         # start() has returned at once. If this function did too, the next process would start a second scheduler.
         hold.wait()
     finally:
-        # It waits for the running jobs. After a resignation or SIGTERM the next leader does too, but only for
-        # `stop_within` (30 s by default) and the sidecar's --drain-timeout (10 s).
+        # It waits for the running jobs. After a resignation or SIGTERM the next leader does too, by default for
+        # up to 8 s: the sidecar's --drain-timeout minus 2 s, and at most `stop_within`.
         scheduler.shutdown()
 
 

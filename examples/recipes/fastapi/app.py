@@ -27,8 +27,9 @@ async def work_async() -> None:
 def lead(loop: asyncio.AbstractEventLoop) -> None:
     """It has a thread of its own, because an `async def` would be cancelled in the middle of a piece.
 
-    After a resignation or SIGTERM, the next leader waits for the running piece, but only for `stop_within` and the
-    sidecar's --drain-timeout (10 s by default). If the sidecar crashes or loses its lock, nobody waits.
+    After a resignation or SIGTERM, the next leader waits for the running piece, by default for up to 8 s: the
+    sidecar's --drain-timeout minus 2 s, and at most `stop_within`.
+    If the sidecar crashes or loses its lock, nobody waits.
     """
     hold = bellwether.current()
     print(f"leading {os.getpid()} {hold.term}", flush=True)
