@@ -127,7 +127,7 @@
 - [1.36/deputy-injection, 'NetworkPolicy|"5m"', 0]
 - [1.36/deputy-injection, 'JSONPatch.*"--failover-time=4s".*"--heartbeat-port=\[::\]:14043".*"--session-ttl=20s".*status.podIP', 1]
 # A wrapped container has the sidecar's ports and probes. The only sidecar is that of `helm test`.
-- [1.36/exec, '- (exec|copy-binary|run)$', 3]
+- [1.36/exec, '- (exec|run)$|copy-binary', 3]
 - [1.36/exec, 'name: (leader-port|heartbeat)$|gate=rollout', 3]
 - [1.28/exec, 'restartPolicy: Always|preStop', 0]
 - [1.30/exec, 'targetPort: leader-port', 1]
