@@ -142,8 +142,8 @@ fn resign_reports_the_result() {
         said(
             0,
             "web-0 stands down: it answers 503 from now on, and releases the lock when its earlier answers have \
-             expired. It then lets other replicas go first for 1m30s. If no other candidate takes the lock within a \
-             second, it leads again\n",
+             expired and its work has stopped. It then lets other replicas go first for 1m30s. If no other candidate \
+             takes the lock within a second, it leads again\n",
             ""
         )
     );
