@@ -97,7 +97,7 @@ paths:
           in: query
           description: >-
             With `owner`, how long a planned stop may wait for this owner's work, counted from the start of the stop: `0s` (the default)
-            to `1h`. The sidecar's `--drain-timeout` also limits the wait. Send this parameter only while your work runs.
+            to `1h`. The wait also ends 2 seconds before the sidecar's `--drain-timeout`. Send this only while your work runs.
           schema:
             type: string
           example: 30s

@@ -41,8 +41,8 @@ flags! {
         /// The longest time for which the application may rely on a 200 response from /leader. A leader that steps down
         /// releases the leader lock only after its last 200 response has expired [default: 1s]
         answer_validity: Flag<Duration> = Takes::duration(),
-        /// How long a planned stop, such as SIGTERM or resign, waits for work in progress before the leader lock is
-        /// released. The command of bellwether exec gets SIGKILL 2s before this time is over. On SIGTERM with
+        /// The time limit of a planned stop, such as SIGTERM or resign. Work in progress, under a client library or
+        /// bellwether exec, has 2s less than this to finish before the leader lock is released. On SIGTERM with
         /// --app-health (other than pod), the leader also waits this long for the application to stop [default: 10s]
         drain_timeout: Flag<Duration> = Takes::duration(),
     }

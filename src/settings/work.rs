@@ -45,8 +45,8 @@ flags! {
         restart: Flag<Restart> = Takes::word("POLICY", POLICIES),
         /// Which processes get the signal of a planned stop, and forwarded signals: group (the command's process group)
         /// or mixed (only the command). Choose mixed for a program that waits for its child processes, such as a Celery
-        /// worker. The other processes get SIGTERM after their parent has exited, or shortly before SIGKILL
-        /// [default: group]
+        /// worker. The other processes get SIGTERM after their parent has exited, or one --stop-timeout before
+        /// SIGKILL [default: group]
         kill_mode: Flag<KillMode> = Takes::word("MODE", [("group", KillMode::Group), ("mixed", KillMode::Mixed)]),
     }
 }
@@ -107,13 +107,14 @@ pub(super) fn parse_work(
     Some((Some(WorkConfig { command, on_lead, on_stand_down, hook_timeout, is_probed, restart, kill_mode }), stop_time))
 }
 
-/// Without a drain, every stop signals all processes at once.
+/// Unless a drain is longer than the stop timeout, every stop signals all processes at once.
 pub(super) fn check_kill_mode(flags: &CommandFlags, work: &WorkConfig, timings: &Timings, faults: &mut Faults) {
-    if work.kill_mode == KillMode::Mixed && timings.command_drain_time().is_none() {
-        let reserve = HumanDuration(RELEASE_RESERVE);
+    if work.kill_mode == KillMode::Mixed && timings.command_drain_time() <= Some(timings.stop_time()) {
+        let (stop_time, reserve) =
+            (HumanDuration(timings.stop_time()), HumanDuration(timings.stop_time() + RELEASE_RESERVE));
         let why = format!(
-            "mixed has no effect, because only --stop-timeout limits a planned stop; set --drain-timeout to {reserve} \
-             more than the command needs"
+            "mixed has no effect, because a planned stop has only the stop timeout of {stop_time}, in which all \
+             processes get SIGTERM; set --drain-timeout to {reserve} more than your longest job needs"
         );
         faults.refuse(&[&flags.policy.kill_mode], &why);
     }
@@ -192,7 +193,9 @@ mod tests {
             let timings = config(&format!("{flags} -- server")).election.timings;
             assert_eq!(timings.command_drain_time(), seconds.map(Duration::from_secs), "{flags}");
         }
-        assert!(faults("--stop-timeout 1s --kill-mode mixed -- x")[0].starts_with("--kill-mode: mixed has no effect"));
+        for flags in ["--stop-timeout 1s", "--lease-ttl 30s"] {
+            assert!(faults(&format!("{flags} --kill-mode mixed -- x"))[0].starts_with("--kill-mode: mixed has no"));
+        }
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Decides which processes get which signal in a planned stop.
 //!
 //! A process whose parent lives is left to that parent, which may be waiting for it to finish a job. So the stop moves
-//! down the tree as parents end, and a shell that wraps the program changes nothing. No process gets SIGTERM twice,
-//! because many programs take a second one as the order to drop their work.
+//! down the tree as parents end. The guardian sends no process SIGTERM twice, because many programs take a second one as
+//! the order to drop their work.
 
 use std::collections::BTreeSet;
 

@@ -236,12 +236,6 @@ impl Work {
     fn order_stop(&mut self, id: OpId, order: StopOrder) {
         let Some(active) = self.active_work(id) else { return };
         if active.stop.replace(order).is_some() && active.sequence.running() == Some(WorkPart::Command) {
-            let why = if order.is_planned {
-                "the pod's grace period ends first"
-            } else {
-                "the leader lock is no longer safe"
-            };
-            warn!("the command has less time to stop than planned, because {why}");
             return self.stop_run();
         }
         active.sequence.stop(clock::now().boot);

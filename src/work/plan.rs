@@ -100,10 +100,11 @@ impl StopPlan {
         stop.kill_at = stop.kill_at.min(kill_at);
     }
 
-    /// Begins a planned stop, or makes a stop shorter. The other processes get SIGTERM one stop time before the kill. A
-    /// long lease has a long stop time, which must not take more than a quarter from the jobs that the command waits for.
+    /// Begins a planned stop, or makes a stop shorter. The other processes get SIGTERM one stop time before the kill.
+    /// Another first signal than SIGTERM has at least half of the time, as in any stop.
     pub(super) fn drain(&mut self, now: ClockReading, first: i32, kill_at: Instant) {
-        let second_at = Some(kill_at.before(self.stop_time().min(kill_at.since(now.boot) / 4)));
+        let most = if first == SIGTERM { Duration::MAX } else { kill_at.since(now.boot) / 2 };
+        let second_at = Some(kill_at.before(self.stop_time().min(most)));
         let stop =
             self.stop.get_or_insert(StopProgress { first: Some(first), second_at, kill_at, kind: StopKind::Drain });
         (stop.second_at, stop.kill_at) = (stop.second_at.min(second_at), stop.kill_at.min(kill_at));
@@ -363,8 +364,8 @@ mod tests {
     }
 
     #[test]
-    fn a_drain_signals_the_others_one_stop_time_before_the_kill_but_only_in_its_last_quarter() {
-        for (others, kill_at) in [(28, 30), (7, 9), (4, 5)] {
+    fn a_drain_signals_the_others_one_stop_time_before_the_kill() {
+        for (others, kill_at) in [(28, 30), (7, 9), (3, 5)] {
             let mut plan = draining(kill_at);
             plan.extend(deadline(60));
             assert_eq!(acts(&mut plan, at(others - 1)), []);

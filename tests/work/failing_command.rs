@@ -43,4 +43,15 @@ mod slow {
             Ok(())
         })
     }
+
+    /// In a queue, a candidate in a cool-down could not take over.
+    #[tokio::test]
+    async fn the_lock_returns_if_the_command_fails_on_the_next_leader_too() -> Result<()> {
+        let store = LockStore::start(Lock::Queue, EtcdOptions::fast()).await?;
+        let (one, first) = Sidecar::start_leader(&options(&store, "one", "exit 3"))?;
+        let two = Sidecar::start(&options(&store, "two", "exit 3"))?;
+        two.wait_for_log("the command keeps failing")?;
+        ensure!(one.wait_until_leading()? > first);
+        Ok(())
+    }
 }

@@ -31,6 +31,8 @@ pub(super) struct Directive {
     pub(super) readiness: Readiness,
     /// Tell them that this standby has a worker, and can take over from a leader that has none.
     pub(super) has_worker: bool,
+    /// Show them no priority, because this candidate's command has failed recently.
+    pub(super) hides_priority: bool,
     /// The pod is being deleted, so this candidate will not claim the lock again.
     pub(super) is_pod_deleted: bool,
     /// It is not known yet whether this candidate may join, so its start is not over.
@@ -308,7 +310,7 @@ impl LeadershipLink {
     /// The priority that this candidate shows to the others. During a cool-down it is 0, or a leader with
     /// `--prefer-after` would undo the resignation.
     pub(super) const fn shown_priority(&self, configured: Priority) -> Priority {
-        if self.not_before().is_some() { Priority(0) } else { configured }
+        if self.not_before().is_some() || self.directive.hides_priority { Priority(0) } else { configured }
     }
 
     pub(super) const fn proposed_successor(&self) -> Option<&Identity> {

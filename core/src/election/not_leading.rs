@@ -240,7 +240,6 @@ fn with_cause(sentence: &str, cause: Option<&str>) -> String {
 const fn cool_down_cause(reason: Reason) -> &'static str {
     match reason {
         Reason::WorkFailed => "its --on-lead hook failed",
-        Reason::NoWorker => "its command kept failing",
         Reason::LockDeleted | Reason::LockOverwritten => "another client deleted or overwrote its lock",
         Reason::SeveralClusters => "another candidate led in another etcd cluster",
         Reason::OtherLayout => "the lock key was used with both --lock etcd and --lock queue",

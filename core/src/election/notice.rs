@@ -92,6 +92,8 @@ pub enum Notice {
     WorkerBack,
     /// The command of `bellwether exec` has failed. Failures within some seconds are reported as one.
     CommandFailed,
+    /// A planned stop cannot wait for the work any longer.
+    DrainCutShort(Reason),
     /// The lock of this leader names a deputy.
     DeputyNamed {
         /// The standby.

@@ -316,10 +316,16 @@ impl Timings {
         self.stop_time
     }
 
+    /// The part of the drain timeout in which work can finish.
+    #[must_use]
+    pub const fn drain_time(&self) -> Duration {
+        self.drain_timeout.saturating_sub(RELEASE_RESERVE)
+    }
+
     /// How long the command may take to end in a planned stop. `None` if such a stop is like any other.
     #[must_use]
     pub fn command_drain_time(&self) -> Option<Duration> {
-        let time = self.drain_timeout.saturating_sub(RELEASE_RESERVE);
+        let time = self.drain_time();
         (self.drains_command && !time.is_zero()).then(|| time.max(self.stop_time))
     }
 

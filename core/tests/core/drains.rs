@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{AppHealth, Effect, Event, LockCheck};
+use bellwether_core::election::{AppHealth, Effect, Event, LockCheck, Notice};
 use bellwether_core::ids::OpId;
 use bellwether_core::timings::{RELEASE_RESERVE, TimingsRequest};
 
@@ -81,6 +81,7 @@ fn whatever_would_stop_a_leader_ends_the_drain_for_good() {
         scene.event(Event::Stop);
         scene.live(K);
         assert_eq!((scene.view().owner_drain, scene.orders.len()), (None, 0));
+        assert_eq!(scene.told(|notice| matches!(notice, Notice::DrainCutShort(_))), 1);
     }
 }
 
@@ -96,12 +97,14 @@ fn a_drain_leaves_time_for_the_release_within_the_grace_period_of_the_pod() {
 }
 
 #[test]
-fn an_owner_that_never_finishes_delays_the_release_by_the_drain_timeout() {
+fn the_time_of_an_owner_leaves_room_for_the_release_within_the_drain_timeout() {
     let mut scene = CandidateTest::new().leader();
     scene.event(Event::OwnerAsked);
     scene.event(Event::Stop);
-    scene.live(DRAIN - G);
+    scene.live(DRAIN - RELEASE_RESERVE - G);
     assert_eq!(left_for_owner(&scene, LONG_DRAIN), Some(G));
-    scene.pass(G);
+    scene.live(G);
+    assert_eq!(left_for_owner(&scene, LONG_DRAIN), Some(Duration::ZERO));
+    scene.settle_answers();
     assert!(scene.view().owner_drain.is_none() && scene.leaves());
 }

@@ -227,6 +227,7 @@ impl Metrics {
             | Notice::PreferenceDelayed { .. }
             | Notice::WorkerMissing { .. }
             | Notice::WorkerBack
+            | Notice::DrainCutShort(_)
             | Notice::StoreSilent
             | Notice::StoreBack
             | Notice::RecordFailed(_)

@@ -157,6 +157,7 @@ impl Reporter {
             Notice::NotHandingOver { to, why } => handover::not_handing_over(to, why),
             Notice::PreferenceDelayed { successor, wait } => handover::preference_delayed(successor, *wait),
             Notice::WorkerMissing { loss, wait } => handover::worker_missing(*loss, *wait),
+            Notice::DrainCutShort(reason) => transition::drain_cut_short(*reason),
             Notice::CommandFailed => debug!("counting a failure of the command"),
             Notice::WorkerBack => info!("the leader's work runs again"),
             Notice::DeputyNamed { deputy, shares_machine } => deputy::named(deputy, *shares_machine, self.lease_ttl),

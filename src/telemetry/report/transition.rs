@@ -58,6 +58,13 @@ pub(super) fn transition(from: PublicState, to: PublicState, reason: Reason, ter
     }
 }
 
+pub(super) fn drain_cut_short(reason: Reason) {
+    warn!(
+        reason = reason.as_str(),
+        "the planned stop cannot wait for the work, because the leader lock is no longer safe"
+    );
+}
+
 /// Why a candidate that led, or was in jeopardy, lost its term, as a clause.
 fn why_lost(reason: Reason) -> &'static str {
     match reason {

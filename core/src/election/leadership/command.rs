@@ -27,9 +27,6 @@ const RECOVERED_RUN_MIN: Duration = Duration::from_secs(30);
 const STABLE_RUN_MIN: Duration = Duration::from_mins(5);
 /// How many replicas take turns. A command that has failed on so many fails everywhere.
 const TURNS_MAX: usize = 16;
-/// A candidate shows no priority during a cool-down, so `--prefer-after` does not return the lock to it. By the end of
-/// this one its wait has been reset, so that another failed try is short.
-pub(super) const COMMAND_FAILING_COOLDOWN: Duration = CALM;
 
 /// The failures of this leader's command, and the standby that would try next.
 #[derive(Clone, Debug, Default)]
@@ -41,6 +38,9 @@ pub(super) struct CommandWatch {
     successor: Option<Identity>,
     /// The end of the pause after a refused handover.
     paused_until: Option<Instant>,
+    /// Until then `--prefer-after` must not return the lock to this candidate. A cool-down would also keep it from taking
+    /// over when the command fails on the next leader.
+    hides_priority_until: Option<Instant>,
 }
 
 /// Failures in a row.
@@ -103,6 +103,7 @@ impl CommandWatch {
 
     pub(super) fn advance(&mut self, now: Instant, leads: bool, out: &mut Outbox) {
         self.paused_until.take_if(|until| now >= *until);
+        self.hides_priority_until.take_if(|until| now >= *until);
         if !leads {
             (self.working_since, self.failures) = (None, None);
         } else if self.has_worked_for(RECOVERED_RUN_MIN, now) {
@@ -112,7 +113,17 @@ impl CommandWatch {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         let recovering_since = self.working_since.filter(|_| self.keeps_failing());
-        recovering_since.map(|since| since.after(RECOVERED_RUN_MIN)).into_iter().chain(self.paused_until).min()
+        let recovered_at = recovering_since.map(|since| since.after(RECOVERED_RUN_MIN));
+        [recovered_at, self.paused_until, self.hides_priority_until].into_iter().flatten().min()
+    }
+
+    /// After [`CALM`] the wait has been reset, so that another failed try is short.
+    pub(super) const fn on_handover(&mut self, now: Instant) {
+        self.hides_priority_until = Some(now.after(CALM));
+    }
+
+    pub(super) const fn hides_priority(&self) -> bool {
+        self.hides_priority_until.is_some()
     }
 
     pub(super) fn has_worked_for(&self, time: Duration, now: Instant) -> bool {

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use super::Leadership;
 use super::state::{CandidateState, StandDownStep, StandingDown};
+use crate::election::notice::Notice;
+use crate::election::outbox::Outbox;
 use crate::election::reason::Reason;
 use crate::election::view::OwnerDrain;
 use crate::time::{ClockReading, Instant};
@@ -14,12 +16,12 @@ use crate::timings::RELEASE_RESERVE;
 
 impl Leadership {
     /// Call this before each voluntary step-down, and also if one is under way.
-    pub(super) fn on_step_down(&mut self, now: ClockReading, reason: Reason) {
+    pub(super) fn on_step_down(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
         if reason.is_planned() {
             let has_work = self.has_owners || self.work_can_drain();
             self.drain_began = self.drain_began.or((has_work && self.lead().is_some()).then_some(now.boot));
         } else if reason != Reason::AppUnhealthy {
-            self.drain_began = None;
+            self.cut_drain_short(reason, out);
         }
     }
 
@@ -28,11 +30,17 @@ impl Leadership {
     }
 
     /// The candidate goes on standing down, but nothing may act any more.
-    pub(super) fn lose_in_drain(&mut self, now: ClockReading) {
+    pub(super) fn lose_in_drain(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
         if let Some(right) = &mut self.right {
             right.until = right.until.at_most(now.boot);
         }
-        self.drain_began = None;
+        self.cut_drain_short(reason, out);
+    }
+
+    pub(super) fn cut_drain_short(&mut self, reason: Reason, out: &mut Outbox) {
+        if self.drain_began.take().is_some() {
+            out.report(Notice::DrainCutShort(reason));
+        }
     }
 
     pub(super) fn end_drain_if_done(&mut self) {
@@ -64,7 +72,7 @@ impl Leadership {
 
     pub(in crate::election) fn owner_drain(&self) -> Option<OwnerDrain> {
         let began = self.drain_began.filter(|_| self.awaits_owner())?;
-        let until = self.right?.end().at_most(self.drain_end(self.settings.timings.drain_timeout())?);
+        let until = self.right?.end().at_most(self.drain_end(self.settings.timings.drain_time())?);
         Some(OwnerDrain { began, until })
     }
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::Leadership;
-use super::command::COMMAND_FAILING_COOLDOWN;
 use super::job_pod::JobPod;
 use super::preference::Preference;
 use super::state::CandidateState;
@@ -164,7 +163,8 @@ impl Leadership {
             }
             (Cause::CommandFailing, _) if self.command.successor() == Some(&to) => {
                 self.worker.on_handover();
-                (COMMAND_FAILING_COOLDOWN, Reason::NoWorker)
+                self.command.on_handover(now.boot);
+                (Duration::ZERO, Reason::NoWorker)
             }
             (Cause::Priority | Cause::KubeletSilent | Cause::JobPod | Cause::NoWorker | Cause::CommandFailing, _) => {
                 return;

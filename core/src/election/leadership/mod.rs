@@ -150,6 +150,7 @@ impl Leadership {
             has_worker: self.worker.worker() == Worker::Present
                 && !is_of_job
                 && task == LockTask::Contend { not_before: None },
+            hides_priority: self.command.hides_priority(),
             is_pod_deleted: self.deletion != Deletion::None,
             is_lock_check_pending: self.lock_check == LockCheck::Pending,
             deputy: DeputyDirective::default(),
@@ -233,7 +234,7 @@ impl Leadership {
 
     fn lose(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
         if let CandidateState::StandingDown(_) = self.state {
-            return self.lose_in_drain(now);
+            return self.lose_in_drain(now, reason, out);
         }
         let was_taken_away = matches!(reason, Reason::LockDeleted | Reason::LockOverwritten);
         // An operator who removes a leader's lock wants another leader. In jeopardy the lock has most likely expired.
@@ -251,7 +252,7 @@ impl Leadership {
             let validity = self.settings.timings.answer_validity();
             self.answers_valid_until = Some(right.until.boot().min(now.boot.after(validity)));
         }
-        if !right.end().passed(now) || self.drain_began.take().is_some() {
+        if !right.end().passed(now) {
             return;
         }
         let reason = if now.boot >= right.until.boot() {
@@ -263,6 +264,9 @@ impl Leadership {
         } else {
             Reason::StreamEnded
         };
+        if self.drain_began.is_some() {
+            return self.cut_drain_short(reason, out);
+        }
         self.jeopardy_episodes += 1;
         self.transition(reason, out, CandidateState::enter_jeopardy);
     }

@@ -14,7 +14,7 @@ use crate::time::{ClockReading, Instant};
 
 impl Leadership {
     pub(in crate::election) fn on_stop(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
-        self.on_step_down(now, reason);
+        self.on_step_down(now, reason, out);
         match &self.state {
             CandidateState::StandingDown(StandingDown { goal: Goal::Stop, .. }) | CandidateState::Stopped => {}
             CandidateState::Leading { .. }
@@ -44,7 +44,7 @@ impl Leadership {
         reason: Reason,
         out: &mut Outbox,
     ) {
-        self.on_step_down(now, reason);
+        self.on_step_down(now, reason, out);
         let resigns = match self.state {
             CandidateState::Leading { .. } => true,
             // It was the leader when it accepted the request, so it must not continue the term.

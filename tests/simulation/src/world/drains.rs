@@ -58,7 +58,7 @@ impl<S: Store> World<S> {
 
     /// In half of the runs whose drain timeout is long enough to matter, each application asks for time to stop.
     pub(crate) fn add_owners(&mut self, scenario: &Scenario) {
-        let mut random = SeededRandom::of(scenario.seed, "owners");
+        let mut random = SeededRandom::of(scenario.seed, "stop_within");
         if random.coin() && !scenario.bare {
             for node in self.nodes.iter_mut().filter(|node| node.timings.drain_timeout() > RELEASE_RESERVE) {
                 node.stop_within = Some(random.between(Duration::ZERO, node.timings.drain_timeout() * 2));
@@ -104,6 +104,8 @@ impl<S: Store> World<S> {
             Interruption::Machine(MachineFault::Pause { lasts }),
             Interruption::Machine(MachineFault::Kill { rest: lasts }),
             Interruption::Machine(MachineFault::Terminate { rest: lasts }),
+            Interruption::Machine(MachineFault::WallJump { by: nanos(lasts).cast_signed() }),
+            Interruption::Store(StoreFault::FailsOver { lost: 2, isolates_holder: Some(lasts) }),
             Interruption::Store(StoreFault::Cut { loses_requests: true, lasts }),
             Interruption::Store(StoreFault::Outage { kind: Outage::Stopped, lasts }),
         ]);
