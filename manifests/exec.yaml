@@ -55,6 +55,11 @@ spec:
       # Keep it 5 seconds above --drain-timeout.
       terminationGracePeriodSeconds: 30
       securityContext: {runAsNonRoot: true, runAsUser: 65534, runAsGroup: 65534, seccompProfile: {type: RuntimeDefault}}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {bellwether.dev/election: singleton}}
       volumes: [{name: bellwether-binary, emptyDir: {}}]
       initContainers:
         - name: bellwether
@@ -85,7 +90,8 @@ spec:
           ports: [{name: http, containerPort: 8080}, {name: telemetry, containerPort: 4041}]
           # The kubelet probes Bellwether, because the program does not run on a standby.
           livenessProbe: {httpGet: {path: /livez, port: telemetry}, timeoutSeconds: 5}
-          readinessProbe: {httpGet: {path: "/readyz?gate=rollout", port: telemetry}, periodSeconds: 5, timeoutSeconds: 5}
+          # This probe only stops a rollout with wrong settings. Slow responses must not take the leader out of its Service.
+          readinessProbe: {httpGet: {path: "/readyz?gate=rollout", port: telemetry}, periodSeconds: 5, failureThreshold: 1000}
           volumeMounts: [{name: bellwether-binary, mountPath: /bellwether, subPath: bellwether, readOnly: true}]
           resources: {requests: {cpu: 20m, memory: 32Mi}, limits: {memory: 128Mi}}
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}

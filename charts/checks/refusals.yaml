@@ -292,6 +292,8 @@
   message: 'timings.sessionTtl is 2s500ms: use whole seconds from 2s to 1h'
 - arguments: --set exec.killMode=mixed
   message: 'but exec.container is empty'
+- arguments: --set exec.container=poller,exec.killMode=mixed,timings.drainTimeout=4s
+  message: 'leaves a job no time'
 - arguments: --set exec.container=app
   message: 'has no such container: choose one of poller'
 - arguments: --set exec.container=poller,workload.kind=None

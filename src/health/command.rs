@@ -2,6 +2,7 @@
 
 use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, unfold};
@@ -20,6 +21,8 @@ use crate::work::CommandHealth;
 /// The probes of the command. They are no task, so that a judgement cannot arrive after the end of its run.
 pub struct CommandProbes {
     config: ProbeConfig,
+    /// From the start of a run to its first probe.
+    delay: Duration,
     /// All runs share it, so that probes that hang in the kernel do not pile up.
     prober: Arc<Mutex<Prober>>,
     judgements: Option<BoxStream<'static, CommandHealth>>,
@@ -34,12 +37,12 @@ impl std::fmt::Debug for CommandProbes {
 impl CommandProbes {
     /// Probes nothing yet.
     #[must_use]
-    pub fn new(config: &ProbeConfig) -> Self {
+    pub fn new(config: &ProbeConfig, delay: Duration) -> Self {
         // No program answers in the moment of its start, so it gets at least the time that it would get later.
         let Thresholds { start_grace, failures, .. } = config.thresholds;
         let mut config = config.clone();
-        config.thresholds.start_grace = start_grace.max(config.interval.saturating_mul(failures));
-        Self { prober: Arc::new(Mutex::new(Prober::new(&config))), config, judgements: None }
+        config.thresholds.start_grace = start_grace.max(delay + config.interval.saturating_mul(failures));
+        Self { prober: Arc::new(Mutex::new(Prober::new(&config))), config, delay, judgements: None }
     }
 
     /// Begins the probes of a run, or cancels them. Call this after each report of the work, and each order to it.
@@ -49,7 +52,7 @@ impl CommandProbes {
         } else if self.judgements.is_none() {
             let (config, prober, now) = (self.config.clone(), Arc::clone(&self.prober), clock::now().boot);
             let tracker = HealthTracker::new(config.thresholds, now);
-            let run = ProbedRun { config, prober, tracker, probe_at: now, was_healthy: false };
+            let run = ProbedRun { config, prober, tracker, probe_at: now.after(self.delay), was_healthy: false };
             self.judgements = Some(unfold(run, |mut run| async { Some((run.judge().await, run)) }).boxed());
         }
     }

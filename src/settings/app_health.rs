@@ -98,6 +98,18 @@ pub(super) fn parse_health(
     (of_pod.or(of_app.map(AppHealthConfig::Probed)), of_command)
 }
 
+pub(super) fn parse_command_health_delay(command: &CommandFlags, faults: &mut Faults) -> Option<Duration> {
+    let flag = &command.health.command_health_delay;
+    if !command.health.command_health.is_set() {
+        faults.refuse_if_set(&[flag], "has no effect without --command-health; set that too, or leave it out");
+    }
+    let delay = faults.read_or(flag, Duration::ZERO)?;
+    if delay > START_GRACE_MAX {
+        faults.refuse(&[flag], &format!("is too long; choose at most {}", HumanDuration(START_GRACE_MAX)));
+    }
+    Some(delay)
+}
+
 /// The text of a command is used unchanged.
 fn target_text(flag: &Setting) -> Option<&str> {
     flag.exact_text().map(|text| if text.starts_with("exec:") { text } else { clean(text) })
@@ -187,7 +199,7 @@ fn parse_target(text: &str, shell: bool) -> Result<ProbeTarget, FaultPhrase> {
     }
 }
 
-/// A line for the shell can begin with `[` too, so only a valid JSON array of strings is taken for one.
+/// A line for the shell can begin with `[` too, but then a space follows.
 fn parse_exec(command: &str, shell: bool) -> Result<ProbeTarget, FaultPhrase> {
     match serde_json::from_str::<Vec<String>>(command).as_deref() {
         Ok([program, arguments @ ..]) if !program.is_empty() => {
@@ -195,6 +207,9 @@ fn parse_exec(command: &str, shell: bool) -> Result<ProbeTarget, FaultPhrase> {
         }
         Ok(_) => Err(r#"has no program; write for example exec:["pg_isready","-q"]"#.into()),
         Err(_) if command.trim().is_empty() => Err("has no command; write for example exec:pg_isready".into()),
+        Err(_) if ["[\"", "['"].iter().any(|start| command.trim_start().starts_with(start)) => {
+            Err(r#"is not a JSON array of strings; write for example exec:["pg_isready","-q"]"#.into())
+        }
         Err(_) if shell => Ok(ProbeTarget::Exec(command.to_owned())),
         Err(_) => Err(format!(
             "needs {SHELL}, which does not exist where bellwether runs; name a program of this container in a JSON \
@@ -310,6 +325,8 @@ mod tests {
             ("tcp://localhost", "no valid port"),
             ("tcp://localhost:5432/db", "has a path, but"),
             ("exec:  ", "has no command"),
+            ("exec:['true']", "is not a JSON array"),
+            (r#"exec:["sleep",1]"#, "is not a JSON array"),
             ("exec:[]", "has no program"),
             (r#"exec:["","a"]"#, "has no program"),
             ("file:alive", "write for example file:/run/app/alive"),
@@ -333,7 +350,7 @@ mod tests {
     fn only_a_json_array_of_strings_needs_no_shell() {
         let shown = parse_target(r#"exec:["test", "$a \"b\""]"#, false).map(|target| target.to_string());
         assert_eq!(shown.as_deref(), Ok(r#"exec:["test","$a \"b\""]"#));
-        for line in ["[ -e /a ]", r#"["sleep",1]"#, r#"["a"] && b"#] {
+        for line in ["[ -e /a ]", r#"[ "$a" = b ]"#] {
             assert_eq!(parse_exec(line, true), Ok(ProbeTarget::Exec(line.to_owned())));
         }
     }
@@ -343,7 +360,7 @@ mod tests {
         for other in ["", "--app-health pod", "--app-health tcp://b:1"] {
             let with = |failures| format!("{other} --command-health tcp://a:1 --app-health-failures {failures} -- x");
             let config = config(&with(7));
-            assert_eq!(config.command_health.map(|it| it.thresholds.failures), Some(7));
+            assert_eq!(config.command_health.map(|(it, _delay)| it.thresholds.failures), Some(7));
             assert_eq!(config.app_health.is_none(), other.is_empty());
             assert!(fault(&with(0)).starts_with("--app-health-failures:"));
         }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::app_health::parse_health;
+use super::app_health::{parse_command_health_delay, parse_health};
 use super::candidate::parse_candidate;
 use super::compat::translate;
 use super::environment::ProcessEnvironment;
@@ -75,6 +75,7 @@ impl Config {
             Some(PodHealthConfig { pod, options, local_api_is_loopback_only, runs_command: command.is_some() })
         };
         let (app_health, command_health) = parse_health(&flags.app_health, command, environment, of_pod, faults);
+        let command_health = command_health.zip(command.and_then(|flags| parse_command_health_delay(flags, faults)));
         let log = parse_log(&flags.log, faults);
         let state_dir = parse_state_dir(&flags.state, &related, lock, faults);
 

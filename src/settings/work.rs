@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::input::{AlreadyReported, Faults, Flag, HumanDuration, Setting, Takes, flags};
 use crate::timings::{RELEASE_RESERVE, StopTime, Timings};
-use crate::work::{KillMode, Restart, SHELL, WorkConfig};
+use crate::work::{KillMode, LAST_SIGTERM_LEAD, Restart, SHELL, WorkConfig};
 
 /// The default time limit for a hook. It is long enough to move an IP address or to promote a database. It is short
 /// enough that a hook that hangs does not leave the election without a working leader.
@@ -40,13 +40,12 @@ flags! {
     pub struct PolicyFlags under "Hooks and commands on the leader" {
         /// Whether to restart the command when it exits by itself: never, on-failure (after an exit code other than 0)
         /// or always. If the command is not restarted, bellwether steps down and exits with the command's exit code.
-        /// If it keeps failing, the leader hands over to a standby
-        /// [default: never]
+        /// If it fails after each restart, the leader hands over to a standby [default: never]
         restart: Flag<Restart> = Takes::word("POLICY", POLICIES),
         /// Which processes get the signal of a planned stop, and forwarded signals: group (the command's process group)
         /// or mixed (only the command). Choose mixed for a program that waits for its child processes, such as a Celery
-        /// worker. The other processes get SIGTERM after their parent has exited, or one --stop-timeout before
-        /// SIGKILL [default: group]
+        /// worker. The other processes get SIGTERM after their parent has exited, or 2s before SIGKILL
+        /// [default: group]
         kill_mode: Flag<KillMode> = Takes::word("MODE", [("group", KillMode::Group), ("mixed", KillMode::Mixed)]),
     }
 }
@@ -57,6 +56,9 @@ flags! {
         /// --stop-timeout, and counts as failed with exit code 69. The targets (except pod) and the other health check
         /// flags are those of --app-health, and the start grace begins anew with each run [default: no check]
         command_health: Flag<String> = Takes::text("TARGET"),
+        /// How long after each start of the command the first probe of --command-health is sent. Use it for a program
+        /// that passes the probe early, and then stops responding while it loads [default: 0s]
+        command_health_delay: Flag<Duration> = Takes::duration(),
     }
 }
 
@@ -107,14 +109,13 @@ pub(super) fn parse_work(
     Some((Some(WorkConfig { command, on_lead, on_stand_down, hook_timeout, is_probed, restart, kill_mode }), stop_time))
 }
 
-/// Unless a drain is longer than the stop timeout, every stop signals all processes at once.
+/// Without a drain, or with a very short one, every stop signals all processes at once.
 pub(super) fn check_kill_mode(flags: &CommandFlags, work: &WorkConfig, timings: &Timings, faults: &mut Faults) {
-    if work.kill_mode == KillMode::Mixed && timings.command_drain_time() <= Some(timings.stop_time()) {
-        let (stop_time, reserve) =
-            (HumanDuration(timings.stop_time()), HumanDuration(timings.stop_time() + RELEASE_RESERVE));
+    if work.kill_mode == KillMode::Mixed && timings.command_drain_time() <= Some(LAST_SIGTERM_LEAD) {
+        let reserve = HumanDuration(LAST_SIGTERM_LEAD + RELEASE_RESERVE);
         let why = format!(
-            "mixed has no effect, because a planned stop has only the stop timeout of {stop_time}, in which all \
-             processes get SIGTERM; set --drain-timeout to {reserve} more than your longest job needs"
+            "mixed has no effect, because with these timeouts every stop signals all processes at once; set \
+             --drain-timeout to {reserve} more than your longest job needs"
         );
         faults.refuse(&[&flags.policy.kill_mode], &why);
     }
@@ -193,7 +194,7 @@ mod tests {
             let timings = config(&format!("{flags} -- server")).election.timings;
             assert_eq!(timings.command_drain_time(), seconds.map(Duration::from_secs), "{flags}");
         }
-        for flags in ["--stop-timeout 1s", "--lease-ttl 30s"] {
+        for flags in ["--stop-timeout 1s", "--drain-timeout 4s"] {
             assert!(faults(&format!("{flags} --kill-mode mixed -- x"))[0].starts_with("--kill-mode: mixed has no"));
         }
     }

@@ -28,8 +28,8 @@ pub struct Config {
     pub trial_etcd: Option<TrialEtcd>,
     /// How to check the application's health; `None`: it is not checked, and the application counts as healthy.
     pub app_health: Option<AppHealthConfig>,
-    /// How to probe the command of `bellwether exec` while it runs.
-    pub command_health: Option<ProbeConfig>,
+    /// How to probe the command of `bellwether exec` while it runs, and the delay of the first probe.
+    pub command_health: Option<(ProbeConfig, Duration)>,
     /// The local API.
     pub http: HttpConfig,
     /// Where `/livez`, `/readyz` and `/metrics` listen.

@@ -39,9 +39,7 @@ const COMMANDS_MAX: usize = 4;
 
 pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let me = &config.election;
-    restore_default_sigchld().map_err(SidecarError::Signals)?;
-    let signals = Signals::listen(config.runs_a_command()).map_err(SidecarError::Signals)?;
-    install_sigcont_handler().map_err(SidecarError::Signals)?;
+    let signals = listen_for_signals(config).map_err(SidecarError::Signals)?;
     let mut state_dir = StateDir::of(config).await?;
     let local_api = LocalApi::bind(&config.http).await?;
     let (port_files, api_files) = raise_file_limit(config, &local_api);
@@ -93,7 +91,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         has_work: config.work.is_some(),
         orphans: OrphanReaper::new(clock::now().boot),
         app_probes,
-        command_probes: config.command_health.as_ref().map(CommandProbes::new),
+        command_probes: config.command_health.as_ref().map(|(probe, delay)| CommandProbes::new(probe, *delay)),
         may_await_own_command: config.runs_a_command() && matches!(config.app_health, Some(AppHealthConfig::Probed(_))),
         locks,
         shared,
@@ -108,6 +106,13 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         settled: None,
         state_dir,
     })
+}
+
+fn listen_for_signals(config: &Config) -> std::io::Result<Signals> {
+    restore_default_sigchld()?;
+    let signals = Signals::listen(config.runs_a_command())?;
+    install_sigcont_handler()?;
+    Ok(signals)
 }
 
 fn serve(local_api: BoundServer, telemetry: BoundServer, shared: &Arc<Shared>) -> JoinSet<HttpError> {

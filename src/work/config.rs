@@ -6,6 +6,10 @@ use std::time::Duration;
 /// The shell that runs the command of `exec:` and the hooks.
 pub const SHELL: &str = "/bin/sh";
 
+/// In a planned stop, the processes that the command waits for get SIGTERM this long before SIGKILL. It is the default
+/// stop timeout. The stop timeout itself grows with the lease, and would soon leave a job no time.
+pub const LAST_SIGTERM_LEAD: Duration = Duration::from_secs(2);
+
 /// The work. At least one of command and hooks is set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkConfig {

@@ -46,7 +46,7 @@ use crate::ids::{OpId, Term};
 use crate::input::LOCK_OWNER_VARIABLE;
 use crate::time::{Instant, Until};
 
-pub use self::config::{KillMode, Restart, SHELL, WorkConfig};
+pub use self::config::{KillMode, LAST_SIGTERM_LEAD, Restart, SHELL, WorkConfig};
 pub use self::guardian::{GuardianError, guard};
 pub use self::input::RepeatableInput;
 pub use self::orphans::OrphanReaper;
@@ -341,20 +341,25 @@ impl Work {
                     self.reports.push_back(Event::Command(state));
                 }
             }
-            RunEvent::Left(report) if report.fate == LeftoverFate::Interrupted => {
-                warn!("{part} {}; {}", report.words(), active.advice());
+            RunEvent::Left(report) if report.fate == LeftoverFate::Interrupted && active.is_draining() => {
+                let advice = "if they should finish, raise --drain-timeout; otherwise make the command stop them";
+                warn!("{part} {}; {advice}", report.words());
             }
             RunEvent::Left(report) => warn!("{part} {}", report.words()),
             RunEvent::Ended(outcome) => {
                 if active.run.as_ref().is_some_and(Run::was_killed) {
                     warn!("{part} did not stop in time, and was killed; {}", active.advice());
                 }
+                let was_draining = active.is_draining();
                 active.run = None;
                 let is_hook = active.hook_deadline.take().is_some();
                 let (stopping, now) = (active.sequence.is_stopping(), clock::now().boot);
                 self.reports.extend(active.end_run(now, outcome));
                 let again_in = active.sequence.pause_left(now);
-                log_end(part, is_hook, outcome, stopping, again_in);
+                // A planned stop can overtake the start, and then no renewal was late.
+                if !(was_draining && outcome == RunEnd::CutShort) {
+                    log_end(part, is_hook, outcome, stopping, again_in);
+                }
                 self.act();
             }
         }

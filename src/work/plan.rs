@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use signal_hook::consts::SIGTERM;
 
+use super::config::LAST_SIGTERM_LEAD;
 use super::protocol::Deadline;
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
@@ -100,11 +101,9 @@ impl StopPlan {
         stop.kill_at = stop.kill_at.min(kill_at);
     }
 
-    /// Begins a planned stop, or makes a stop shorter. The other processes get SIGTERM one stop time before the kill.
-    /// Another first signal than SIGTERM has at least half of the time, as in any stop.
-    pub(super) fn drain(&mut self, now: ClockReading, first: i32, kill_at: Instant) {
-        let most = if first == SIGTERM { Duration::MAX } else { kill_at.since(now.boot) / 2 };
-        let second_at = Some(kill_at.before(self.stop_time().min(most)));
+    /// Begins a planned stop, or makes a stop shorter.
+    pub(super) fn drain(&mut self, first: i32, kill_at: Instant) {
+        let second_at = Some(kill_at.before(LAST_SIGTERM_LEAD));
         let stop =
             self.stop.get_or_insert(StopProgress { first: Some(first), second_at, kill_at, kind: StopKind::Drain });
         (stop.second_at, stop.kill_at) = (stop.second_at.min(second_at), stop.kill_at.min(kill_at));
@@ -358,13 +357,13 @@ mod tests {
 
     fn draining(kill_at: u32) -> StopPlan {
         let mut plan = plan();
-        plan.drain(at(1), SIGTERM, at(kill_at).boot);
+        plan.drain(SIGTERM, at(kill_at).boot);
         assert_eq!(acts(&mut plan, at(1)), [Drain(SIGTERM)]);
         plan
     }
 
     #[test]
-    fn a_drain_signals_the_others_one_stop_time_before_the_kill() {
+    fn a_drain_signals_the_others_two_seconds_before_the_kill() {
         for (others, kill_at) in [(28, 30), (7, 9), (3, 5)] {
             let mut plan = draining(kill_at);
             plan.extend(deadline(60));
@@ -380,7 +379,7 @@ mod tests {
         plan.extend(deadline(3));
         assert_eq!(acts(&mut plan, at(3)), [Expire, Signal(SIGTERM)]);
         plan.extend(deadline(60));
-        plan.drain(at(4), SIGTERM, at(30).boot);
+        plan.drain(SIGTERM, at(30).boot);
         assert_eq!(acts(&mut plan, at(5)), [Kill]);
     }
 

@@ -200,7 +200,9 @@ impl LeftoverReport {
         match self.fate {
             LeftoverFate::Awaited => format!("has ended after a signal; waiting for its processes to end too: {names}"),
             LeftoverFate::Stopped => format!("has left processes behind, which are stopped now: {names}"),
-            LeftoverFate::Interrupted => format!("is running out of time to stop, so SIGTERM now goes to {names}"),
+            LeftoverFate::Interrupted => {
+                format!("is running out of time to stop, so these processes now get their first SIGTERM: {names}")
+            }
             LeftoverFate::Unkillable => format!(
                 "has processes that cannot be killed, because they belong to another user or hang in the kernel; \
                  waiting until they end, or until their user or root kills them: {names}"

@@ -10,7 +10,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::unistd::{Pid, read, write};
-use signal_hook::consts::{SIGHUP, SIGKILL, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGKILL};
 use tokio::net::UnixStream;
 use tokio::process::{Child, Command};
 use tokio::time::sleep;
@@ -21,7 +21,7 @@ use super::inheritance::prepare_child;
 use super::processes::{
     FAST_KILLS_MAX, descendants, descendants_of, has_children, next_kill_delay, reap, signal, signal_group,
 };
-use super::protocol::{Deadline, GuardianMessage, GuardianOrder, LeftoverReport, LineBuffer, ProcessExit};
+use super::protocol::{Deadline, GuardianMessage, GuardianOrder, LeftoverReport, LineBuffer};
 use super::sequence::RunEnd;
 use crate::clock;
 use crate::signals::caller_ignores_sighup;
@@ -349,10 +349,6 @@ impl Run {
             }
             GuardianMessage::Left(report) => return Some(RunEvent::Left(report)),
             GuardianMessage::Killing => self.was_killed = true,
-            // The order to stop has overtaken the start, and no deadline was missed.
-            GuardianMessage::Late if self.grace_end.is_some() => {
-                self.outcome = RunEnd::Exited(ProcessExit::Signal(SIGTERM))
-            }
             GuardianMessage::Late => self.outcome = RunEnd::CutShort,
             GuardianMessage::Exited(_) if self.expired => self.outcome = RunEnd::CutShort,
             GuardianMessage::Exited(ending) => self.outcome = RunEnd::Exited(ending),

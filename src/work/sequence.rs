@@ -264,6 +264,7 @@ impl WorkSequence {
 
 #[cfg(test)]
 mod tests {
+    use super::super::config::KillMode;
     use super::WorkAction::{Begin, Failed, Finished, GuardianDied, Stop, Stopped};
     use super::WorkPart::{Command, OnLead, OnStandDown};
     use super::*;
@@ -281,7 +282,7 @@ mod tests {
             hook_timeout: Duration::from_secs(10),
             is_probed: false,
             restart,
-            kill_mode: super::super::config::KillMode::Group,
+            kill_mode: KillMode::Group,
         }
     }
 

@@ -56,6 +56,15 @@ fn a_command_that_never_becomes_healthy_is_told_of_the_start_grace() -> Result<(
 }
 
 #[test]
+fn a_command_that_passes_early_and_then_loads_is_not_probed_during_the_delay() -> Result<()> {
+    let fixture = WorkFixture::new()?;
+    let options = probed(&fixture, "touch alive; sleep 0.5; rm alive; sleep 2", "0s");
+    let mut one = Sidecar::start(&options.with(&["--command-health-delay", "5m"]))?;
+    ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
+    Ok(())
+}
+
+#[test]
 fn each_run_has_its_own_start_grace() -> Result<()> {
     let fixture = WorkFixture::new()?;
     let script = format!("trap 'exit 0' TERM; [ -e ran ] && sleep 2; touch ran alive; {IDLE}");

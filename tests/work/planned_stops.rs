@@ -54,9 +54,36 @@ fn a_worker_gets_one_sigterm_and_its_job_finishes_before_the_release() -> Result
         fs::write(fixture.path("finish"), "")?;
         ensure!(one.wait_exit()?.code() == Some(0) && !fixture.store.is_held()?, "{}", one.log_tail());
         ensure!(fixture.lines("book") == ["started", "TERM", "finished"], "{:?}", fixture.lines("book"));
-        ensure!(!one.log_tail().contains("more time"), "{}", one.log_tail());
+        ensure!(!one.log_tail().contains("raise --"), "{}", one.log_tail());
         Ok(())
     })
+}
+
+/// The default stop timeout of this lease is as long as the whole planned stop.
+#[test]
+fn a_long_lease_takes_no_time_from_a_job() -> Result<()> {
+    let fixture = WorkFixture::new()?;
+    let book = fixture.book().display().to_string();
+    let job = format!(
+        "echo started >> {book}; until grep -q TERM {book}; do sleep 0.05; done; sleep 1; echo finished >> {book}"
+    );
+    let command = ["sh", "-c", &WORKER.replace("book", &book), "worker", "setsid", "sh", "-c", &job];
+    let options = fixture.store.sidecar(env!("CARGO_BIN_EXE_bellwether"), "one").with(&["--lease-ttl", "10m"]);
+    let mut one = Sidecar::start(&options.executing(&command))?;
+    wait_for_lines(&fixture, 1)?;
+    one.signal(Signal::SIGTERM)?;
+    one.wait_exit()?;
+    ensure!(fixture.lines("book") == ["started", "TERM", "finished"], "{}", one.log_tail());
+    Ok(())
+}
+
+#[test]
+fn a_command_that_ignores_sigint_gets_sigterm_instead() -> Result<()> {
+    let fixture = WorkFixture::new()?;
+    let mut one = start(&fixture, &LONG_DRAIN, "trap '' INT; exec sh job")?;
+    one.signal(Signal::SIGINT)?;
+    ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
+    Ok(())
 }
 
 #[test]
@@ -88,11 +115,11 @@ fn a_lock_that_is_lost_during_the_stop_ends_all_processes() -> Result<()> {
 
 #[test]
 fn work_that_is_cut_short_causes_a_warning_with_the_flag_to_raise() -> Result<()> {
-    let (deaf, drain): (_, &[&str]) = ("trap '' TERM; sh job", &["--drain-timeout", "4s"]);
+    let (deaf, drain): (_, &[&str]) = ("trap '' TERM; sh job", &["--drain-timeout", "5s"]);
     let cases = [
         (deaf, &[][..], "was killed; to give it more time, raise --stop-timeout"),
         (deaf, drain, "was killed; to give it more time, raise --drain-timeout"),
-        ("exec sh worker setsid sh job", drain, "to give it more time, raise --drain-timeout"),
+        ("exec sh worker setsid sh job", drain, "if they should finish, raise --drain-timeout"),
     ];
     each(cases, |(line, flags, warning)| {
         let fixture = WorkFixture::new()?;

@@ -85,9 +85,13 @@ same, because in an argument the kubelet would insert Secrets too, and a quote i
 {{- define "bellwether.commandHealthTimings" -}}
 {{- $live := include "bellwether.probeTimings" .livenessProbe | fromYaml -}}
 {{- $start := $live.delay -}}
+{{- $delay := $live.delay -}}
 {{- with .startupProbe -}}
   {{- $startup := include "bellwether.probeTimings" . | fromYaml -}}
   {{- $start = max $start (add $startup.delay (mul $startup.period $startup.failures)) -}}
+  {{- /* A success of the liveness probe ends the start only if the startup probe would have sent the same request. */ -}}
+  {{- $isSame := deepEqual (pick . "httpGet" "tcpSocket" "exec") (pick $.livenessProbe "httpGet" "tcpSocket" "exec") -}}
+  {{- $delay = $isSame | ternary (max $delay $startup.delay) $start -}}
 {{- end -}}
 {{- /* After the start grace, one failure ends a program that was never healthy. The kubelet would only begin to count then. */ -}}
 {{- $grace := add $start (mul $live.period $live.failures) -}}
@@ -96,6 +100,9 @@ args:
   - --app-health-timeout={{ int $live.timeout }}s
   - --app-health-failures={{ int $live.failures }}
   - --app-health-start-grace={{ $grace }}s
+  {{- with int $delay }}
+  - --command-health-delay={{ . }}s
+  {{- end }}
 faults:
   {{- if gt (int $live.failures) 100 }}
   - "has a livenessProbe with a failureThreshold above 100, which is Bellwether's limit: lower it, and raise periodSeconds"
@@ -110,7 +117,7 @@ faults:
   - "has a {{ $name }} whose {{ $field }} is not a whole number: write for example 10"
   {{- end }}
   {{- else if and $value (not (and (eq $field "successThreshold") (eq (int $value) 1))) }}
-  - {{ printf "has a %s with %s: %v, which Bellwether cannot apply: remove that field" $name $field $value | quote }}
+  - {{ printf "has a %s with %s: %v, which Bellwether cannot apply: check its spelling, or remove it" $name $field $value | quote }}
   {{- end }}
   {{- end }}
   {{- end }}

@@ -82,6 +82,9 @@ volumeMounts:
   {{- if or $config.election.neverLead (include "bellwether.neverLeads" (dict "args" $config.sidecar.extraArgs "env" $config.sidecar.extraEnv)) -}}
     {{- $faults = append $faults "exec.container and election.neverLead are both set, so the program would never run: remove one of them" -}}
   {{- end -}}
+  {{- if and (eq ($config.exec.killMode | default "") "mixed") (le (int64 (last .).timings.drainTimeout) 4000) -}}
+    {{- $faults = append $faults "exec.killMode is mixed, but timings.drainTimeout leaves a job no time: set it to 4s more than your longest job needs, or remove it" -}}
+  {{- end -}}
   {{- if eq $config.sidecar.mode "native" -}}
     {{- $faults = append $faults "sidecar.mode is native, but with exec.container the pod has no sidecar: remove sidecar.mode" -}}
   {{- end -}}

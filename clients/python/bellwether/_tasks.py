@@ -74,7 +74,8 @@ class Canceller:
         """A task that is being cancelled already may go on for a while, but not beyond its last answer."""
         if self._is_over():
             return
-        self._wait_until = min(self._wait_until, Clock.now() + SLOW_CLEAN_UP)
+        # In a planned stop, the sidecar sets the limit.
+        self._wait_until = math.inf if self._is_watched() else min(self._wait_until, Clock.now() + SLOW_CLEAN_UP)
         left = min(self._wait_until, self._hold._kept_until - self._hold._margin) - Clock.now()
         if left > 0 and self.is_requested():
             # It may be a timeout within the work, which is soon taken back.

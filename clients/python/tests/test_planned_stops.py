@@ -52,7 +52,7 @@ class PlannedStops(Case):
                 await asyncio.sleep(MOMENT)
                 steps.append("cleaned up")
 
-        self.patch("bellwether._tasks.SLOW_CLEAN_UP", 10 * LONG)
+        self.patch("bellwether._tasks.SLOW_CLEAN_UP", MOMENT / 10)
         self.script = [yes()]
         self.assertRaises(asyncio.CancelledError, asyncio.run, lead())
         self.assertEqual(steps, ["cleaned up"])

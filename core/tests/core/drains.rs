@@ -61,6 +61,15 @@ fn a_drain_outlasts_the_lease_a_signal_and_the_health_of_the_application() {
 }
 
 #[test]
+fn an_application_that_closes_its_port_in_a_deleted_pod_may_finish_its_work() {
+    let mut scene = CandidateTest::new().leader();
+    scene.event(Event::OwnerAsked);
+    scene.event(Event::PodLife { ends_by: Some(scene.now().boot.after(LONG_DRAIN)), is_of_job: false });
+    scene.event(Event::AppHealth(AppHealth::Unhealthy));
+    assert_eq!(left_for_owner(&scene, LONG_DRAIN), Some(DRAIN - RELEASE_RESERVE));
+}
+
+#[test]
 fn whatever_would_stop_a_leader_ends_the_drain_for_good() {
     let faults: [fn(&mut CandidateTest); 4] = [
         |scene| {

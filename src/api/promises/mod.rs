@@ -22,6 +22,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
+use tracing::{info, warn};
 
 use super::clock::Clock;
 use crate::election::Recovery;
@@ -162,16 +163,29 @@ impl Promises {
             () = self.holds.closed() => {}
             () = self.reached(holds_end) => {}
         }
-        let mut acting = self.owner_changes();
+        self.owner_has_stopped().await;
+        let Some(promised) = self.state().promised else { return };
+        self.reached(promised).await;
+    }
+
+    async fn owner_has_stopped(&self) {
+        let (mut acting, mut is_slow) = (self.owner_changes(), false);
         while let Some(end) = self.promised_to_owner() {
             tokio::select! {
                 biased;
-                _given_back = acting.wait_for(|acting| acting.promised().is_none()) => {}
+                _given_back = acting.wait_for(|acting| acting.promised().is_none()) => return,
                 () = self.reached(end) => {}
             }
+            if self.promised_to_owner().is_some() && !std::mem::replace(&mut is_slow, true) {
+                info!("keeping the lock while the application finishes the leader's work (stop_within)");
+            }
         }
-        let Some(promised) = self.state().promised else { return };
-        self.reached(promised).await;
+        if is_slow {
+            warn!(
+                "no longer waiting for the leader's work, whose end the application has not reported; make it stop \
+                 sooner, or raise the shorter of its stop_within and --drain-timeout"
+            );
+        }
     }
 
     fn promised_to_owner(&self) -> Option<Instant> {

@@ -203,6 +203,7 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         NotLeading::AppStarting(None),
         NotLeading::AppUnhealthy(None),
         NotLeading::PodDeleted,
+        NotLeading::StandingDown,
         NotLeading::OtherLock("".into()),
     ];
     let gated = gated.map(|why| why.as_str());
@@ -276,6 +277,9 @@ fn notes(body: &SidecarStatus, line: ListState<'_>) -> Vec<String> {
             (None, None) => "the API server",
         };
         notes.push(format!("this sidecar gets no usable answer from {store}: this status is from its last contact"));
+    }
+    if body.state == "standing_down" && body.recent_terms.first().is_some_and(|term| term.name == body.identity) {
+        notes.push(format!("{} keeps the lock until its work has stopped, within --drain-timeout", body.identity));
     }
     if let Some(worker) =
         body.worker.as_deref().filter(|it| body.name == body.identity && !["present", "returned"].contains(it))

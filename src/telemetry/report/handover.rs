@@ -33,8 +33,8 @@ pub(super) fn worker_missing(loss: WorkerLoss, wait: Duration) {
         WorkerLoss::Vanished => "has stopped asking",
         WorkerLoss::CommandFailing => {
             return warn!(
-                "the command keeps failing; see its output. When that has lasted for {}, this replica hands over if a \
-                 standby is ready",
+                "the command keeps failing; see its output. This replica hands over to a ready standby if the \
+                 failures span {} or more",
                 HumanDuration(wait)
             );
         }

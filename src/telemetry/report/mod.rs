@@ -199,10 +199,7 @@ impl Reporter {
             }
             Notice::StoreReset { seen, now } if seen == now => self.term_repeated(*now),
             Notice::StoreReset { seen, now } => self.store_reset(*seen, *now),
-            Notice::StreamEnded { window } => {
-                self.stream_ended = true;
-                warn!("the keep-alive stream ended; standing down unless a renewal is confirmed within {window:.1?}");
-            }
+            Notice::StreamEnded { window } => self.on_stream_ended(*window),
             Notice::Resuming { term } => resuming(*term),
             Notice::NotResumed { term } => not_resumed(*term),
             Notice::LeaseMoved { has_lock } => lease_moved(*has_lock),
@@ -211,6 +208,11 @@ impl Reporter {
             Notice::Superseded => superseded(),
             Notice::Released { confirmed } => released(*confirmed),
         }
+    }
+
+    fn on_stream_ended(&mut self, window: Duration) {
+        self.stream_ended = true;
+        warn!("the keep-alive stream ended; standing down unless a renewal is confirmed within {window:.1?}");
     }
 
     fn endpoint_readmitted(&self, endpoint: EndpointId) {

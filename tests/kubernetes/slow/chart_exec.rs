@@ -64,7 +64,7 @@ fn a_drain_timeout_raises_the_grace_period_and_an_own_probe_keeps_the_check_of_t
 fn the_liveness_probe_becomes_the_health_check_of_the_command() -> Result<()> {
     let chart = OwnChart::new(4)?;
     let tcp = json!({"host": "::1", "port": 81});
-    // The target, the interval, the timeout, the failures and the start grace.
+    // The target, the interval, the timeout, the failures, the start grace and the delay.
     for (fields, expected) in [
         (
             json!({"livenessProbe": {"httpGet": {"port": "http", "path": "up?$(A)"}, "successThreshold": 1}}),
@@ -72,14 +72,18 @@ fn the_liveness_probe_becomes_the_health_check_of_the_command() -> Result<()> {
         ),
         (
             json!({"livenessProbe": {"tcpSocket": tcp, "periodSeconds": 2, "timeoutSeconds": 5, "initialDelaySeconds": 40}}),
-            "tcp://[::1]:81/ 5s 5s 3 55s",
+            "tcp://[::1]:81/ 5s 5s 3 55s 40s",
         ),
         (
             json!({
                 "livenessProbe": {"tcpSocket": tcp, "failureThreshold": 1},
                 "startupProbe": {"tcpSocket": tcp, "initialDelaySeconds": 7, "failureThreshold": 120},
             }),
-            "tcp://[::1]:81/ 10s 1s 1 1217s",
+            "tcp://[::1]:81/ 10s 1s 1 1217s 7s",
+        ),
+        (
+            json!({"livenessProbe": {"tcpSocket": tcp}, "startupProbe": {"httpGet": tcp}}),
+            "tcp://[::1]:81/ 10s 1s 3 60s 30s",
         ),
         (
             json!({
@@ -126,7 +130,7 @@ fn what_cannot_work_under_exec_is_refused() -> Result<()> {
         (live(json!({"failureThreshold": 101})), "above 100"),
         (live(json!({"initialDelaySeconds": 3600})), "3630s to start"),
         (live(json!({"periodSeconds": "5s"})), "not a whole number"),
-        (live(json!({"terminationGracePeriodSeconds": 5})), "remove that field"),
+        (live(json!({"terminationGracePeriodSeconds": 5})), "or remove it"),
     ] {
         let refusal = wrapped_pod(&chart, &fields, &json!({})).err().context(message)?;
         ensure!(refusal.to_string().contains(message), "{refusal}");

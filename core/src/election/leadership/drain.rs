@@ -17,7 +17,8 @@ use crate::timings::RELEASE_RESERVE;
 impl Leadership {
     /// Call this before each voluntary step-down, and also if one is under way.
     pub(super) fn on_step_down(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
-        if reason.is_planned() {
+        // A native sidecar gets SIGTERM last, so the application closes its port first, while it finishes its work.
+        if reason.is_planned() || (reason == Reason::AppUnhealthy && self.ends_by.is_some()) {
             let has_work = self.has_owners || self.work_can_drain();
             self.drain_began = self.drain_began.or((has_work && self.lead().is_some()).then_some(now.boot));
         } else if reason != Reason::AppUnhealthy {

@@ -11,7 +11,7 @@ use super::driver::request_of;
 use super::{MachineFault, Outage, Store, StoreFault, World, WorldEvent, broken};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
-use crate::{FaultProfile, RunOutcome, Scenario};
+use crate::{FaultProfile, Lock, RunOutcome, Scenario};
 
 const STOPS: usize = 4;
 /// The drain timeout, in leases. The work needs two of them, and the rest is for a fast clock.
@@ -49,7 +49,7 @@ impl<S: Store> World<S> {
             for stop in 0..STOPS {
                 world.await_successor(lease);
                 if let Some(leader) = world.leader().filter(|_| !scenario.left_out.contains(&stop)) {
-                    world.stop_slowly(leader, lease, &mut random);
+                    world.stop_slowly(leader, scenario.lock, &mut random);
                 }
             }
             world.await_successor(lease);
@@ -85,7 +85,8 @@ impl<S: Store> World<S> {
         self.run_for(CALM_TIME + lease, |_| false);
     }
 
-    fn stop_slowly(&mut self, leader: usize, lease: Duration, random: &mut SeededRandom) {
+    fn stop_slowly(&mut self, leader: usize, lock: Lock, random: &mut SeededRandom) {
+        let lease = self.longest_lease();
         if self.has_deputies() && random.coin() {
             self.tally.count_fault("standbys that return during a planned stop");
             for standby in (0..self.nodes.len()).filter(|node| *node != leader) {
@@ -120,6 +121,8 @@ impl<S: Store> World<S> {
         self.note(format!("in the middle of the stop: {interruption:?}"));
         match interruption {
             Interruption::None => return,
+            // A file has no second server.
+            Interruption::Store(StoreFault::FailsOver { .. }) if lock == Lock::File => return,
             Interruption::Machine(fault) => _ = self.strike(leader, fault),
             Interruption::Store(fault) => S::strike_store(self, leader, fault),
         }
