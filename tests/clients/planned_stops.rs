@@ -73,9 +73,9 @@ impl Recipe {
             Application::test(self.folder, timing, |application| {
                 let path = application.path(self.file);
                 for (old, new) in edits {
-                    let text = fs::read_to_string(&path)?;
-                    ensure!(text.contains(old), "the recipe has no {old:?}");
-                    fs::write(&path, text.replace(old, new))?;
+                    let source = fs::read_to_string(&path)?;
+                    ensure!(source.contains(old), "the recipe has no {old:?}");
+                    fs::write(&path, source.replace(old, new))?;
                 }
                 test(application)
             })

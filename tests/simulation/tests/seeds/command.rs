@@ -42,8 +42,8 @@ fn bad_input_to_simulate_is_reported_with_a_hint() {
 #[test]
 fn a_batch_prints_its_figures_and_a_single_seed_its_trace() {
     for (arguments, says) in [
-        ("--seeds 1", ["1 seeds in 12 fault profiles", "Edges", "violations: 0 in 12 runs"]),
-        ("--seeds 1 --lock lease", ["digest", "Faults by kind", "violations: 0 in 10 runs"]),
+        ("--seeds 1", ["1 seeds in 13 fault profiles", "Edges", "violations: 0 in 13 runs"]),
+        ("--seeds 1 --lock lease", ["digest", "Faults by kind", "violations: 0 in 11 runs"]),
         ("--seed 3 --profile storm --whole-trace", ["Seed 3 in storm:\n    ", "0 starts", "violations: 0 in 1 runs"]),
         ("once --seeds 2", ["digest", "times that ended well", "violations: 0 in 6 runs"]),
         ("locks --seeds 1", ["LOCK=file\n1 seeds in 2 fault profiles", "LOCK=etcd\n", "locks taken"]),

@@ -27,7 +27,7 @@ fn every_seed_is_played_once_in_every_profile() {
         outcome(None)
     };
     let summary = Batch { profiles: Lock::Etcd.profiles(), ..Batch::of(OPERATORS, 100..200) }.play(&run);
-    assert_eq!(summary.runs(), 1200);
+    assert_eq!(summary.runs(), 1300);
 }
 
 #[test]

@@ -386,7 +386,7 @@ impl Stage {
             Effect::Heartbeat(effect) => self.carry_out(replica, effect),
             Effect::SettleAnswers(id) => answer = Some(Event::AnswersSettled { id }),
             Effect::DrainWork { id, .. } | Effect::StopWork { id, .. } if !it.has_slow_work => {
-                answer = Some(Event::WorkStopped { id })
+                answer = Some(Event::WorkStopped { id });
             }
             Effect::Remember(memory) => it.memory = Some(memory),
             Effect::Forget => it.memory = None,
