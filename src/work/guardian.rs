@@ -261,7 +261,7 @@ impl Guardian {
             (GuardianOrder::Signal(number), _) => self.pass_on(number),
             (GuardianOrder::Stop { first, kill_at }, Some(plan)) => plan.stop(now, first, kill_at),
             (GuardianOrder::Grace(kill_at), Some(plan)) => plan.stop_with_grace(kill_at),
-            (GuardianOrder::Drain { first, kill_at }, Some(plan)) => plan.drain(first, kill_at),
+            (GuardianOrder::Drain { first, kill_at }, Some(plan)) => plan.drain(now, first, kill_at),
             (GuardianOrder::Stop { .. } | GuardianOrder::Grace(_) | GuardianOrder::Drain { .. }, None) => {
                 self.phase = CommandPhase::Over;
             }
@@ -456,7 +456,8 @@ impl Guardian {
 
     fn begin_drain(&mut self, number: i32) {
         let CommandPhase::Running(leader) = self.phase else { return self.ask_all_to_end(number) };
-        let is_ignored = || live_descendants().iter().any(|it| it.pid == leader && it.ignores(number));
+        // A parent in system(3) ignores Ctrl-C only so that its child handles it.
+        let is_ignored = || descendants().is_ok_and(|family| family.iter().all(|it| it.zombie || it.ignores(number)));
         let number = if number != SIGTERM && is_ignored() { SIGTERM } else { number };
         self.drain = Some(Drain::begin(self.kill_mode, leader, number));
         self.send_to([leader], number);

@@ -101,9 +101,10 @@ impl StopPlan {
         stop.kill_at = stop.kill_at.min(kill_at);
     }
 
-    /// Begins a planned stop, or makes a stop shorter.
-    pub(super) fn drain(&mut self, first: i32, kill_at: Instant) {
-        let second_at = Some(kill_at.before(LAST_SIGTERM_LEAD));
+    /// Begins a planned stop, or makes a stop shorter. As in any stop, SIGINT has half of the time at least.
+    pub(super) fn drain(&mut self, now: ClockReading, first: i32, kill_at: Instant) {
+        let most = if first == SIGTERM { Duration::MAX } else { kill_at.since(now.boot) / 2 };
+        let second_at = Some(kill_at.before(LAST_SIGTERM_LEAD.min(most)));
         let stop =
             self.stop.get_or_insert(StopProgress { first: Some(first), second_at, kill_at, kind: StopKind::Drain });
         (stop.second_at, stop.kill_at) = (stop.second_at.min(second_at), stop.kill_at.min(kill_at));
@@ -357,7 +358,7 @@ mod tests {
 
     fn draining(kill_at: u32) -> StopPlan {
         let mut plan = plan();
-        plan.drain(SIGTERM, at(kill_at).boot);
+        plan.drain(at(1), SIGTERM, at(kill_at).boot);
         assert_eq!(acts(&mut plan, at(1)), [Drain(SIGTERM)]);
         plan
     }
@@ -374,12 +375,20 @@ mod tests {
     }
 
     #[test]
+    fn in_a_short_drain_sigterm_follows_sigint_only_halfway() {
+        let mut plan = plan();
+        plan.drain(at(1), SIGINT, at(3).boot);
+        assert_eq!(acts(&mut plan, at(1)), [Drain(SIGINT)]);
+        assert_eq!(acts(&mut plan, at(2)), [Signal(SIGTERM)]);
+    }
+
+    #[test]
     fn a_drain_ends_with_a_deadline_that_was_brought_forward() {
         let mut plan = draining(30);
         plan.extend(deadline(3));
         assert_eq!(acts(&mut plan, at(3)), [Expire, Signal(SIGTERM)]);
         plan.extend(deadline(60));
-        plan.drain(SIGTERM, at(30).boot);
+        plan.drain(at(4), SIGTERM, at(30).boot);
         assert_eq!(acts(&mut plan, at(5)), [Kill]);
     }
 

@@ -78,12 +78,15 @@ fn a_long_lease_takes_no_time_from_a_job() -> Result<()> {
 }
 
 #[test]
-fn a_command_that_ignores_sigint_gets_sigterm_instead() -> Result<()> {
-    let fixture = WorkFixture::new()?;
-    let mut one = start(&fixture, &LONG_DRAIN, "trap '' INT; exec sh job")?;
-    one.signal(Signal::SIGINT)?;
-    ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
-    Ok(())
+fn an_ignored_sigint_becomes_sigterm_unless_a_child_handles_it() -> Result<()> {
+    let child = r#"trap '' INT; env --default-signal=INT sh -c 'trap "echo INT >> book; exit" INT; . ./job'; true"#;
+    each([("trap '' INT; exec sh job", &["started"][..]), (child, &["started", "INT"])], |(line, book)| {
+        let fixture = WorkFixture::new()?;
+        let mut one = start(&fixture, &LONG_DRAIN, line)?;
+        one.signal(Signal::SIGINT)?;
+        ensure!(one.wait_exit()?.code() == Some(0) && fixture.lines("book") == book, "{}", one.log_tail());
+        Ok(())
+    })
 }
 
 #[test]

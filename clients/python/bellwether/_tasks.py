@@ -74,13 +74,15 @@ class Canceller:
         """A task that is being cancelled already may go on for a while, but not beyond its last answer."""
         if self._is_over():
             return
-        # In a planned stop, the sidecar sets the limit.
-        self._wait_until = math.inf if self._is_watched() else min(self._wait_until, Clock.now() + SLOW_CLEAN_UP)
+        # The limit also holds in a planned stop, because a task can seem cancelled although it knows nothing.
+        self._wait_until = min(self._wait_until, Clock.now() + SLOW_CLEAN_UP)
         left = min(self._wait_until, self._hold._kept_until - self._hold._margin) - Clock.now()
         if left > 0 and self.is_requested():
             # It may be a timeout within the work, which is soon taken back.
             self.task.get_loop().call_later(min(left, TICK), self.tell_loss)
         else:
+            if self._is_watched() and self.is_requested():
+                log.warning("%s: cancelling the work again; for a longer clean-up, lead in a thread", self._label)
             self.has_cancelled = self.task.cancel(OWN_CANCELLATION)
             self._with_own = self._count()
             self.task.get_loop().call_later(SLOW_CLEAN_UP, self._warn)

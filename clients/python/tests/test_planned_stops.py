@@ -37,6 +37,14 @@ class PlannedStops(Case):
 
     @skipIf(sys.version_info < (3, 11), "a task does not count its cancellations")
     def test_the_clean_up_of_a_cancelled_task_may_outlast_the_last_200(self) -> None:
+        self.assertEqual(self.clean_up(takes=MOMENT, limit=10 * LONG), ["cleaned up"])
+
+    @skipIf(sys.version_info < (3, 11), "a task does not count its cancellations")
+    def test_a_clean_up_beyond_its_own_limit_is_cancelled_with_a_warning(self) -> None:
+        self.assertEqual(self.clean_up(takes=PATIENCE, limit=MOMENT), [])
+        self.assertIn("cancelling the work again", self.warnings[0])
+
+    def clean_up(self, takes: float, limit: float) -> list[str]:
         steps = []
 
         @self.sidecar.leadership()
@@ -49,10 +57,10 @@ class PlannedStops(Case):
                 self.silence()(STOPPING)
                 self.silence()
                 self.skipped += LONG
-                await asyncio.sleep(MOMENT)
+                await asyncio.sleep(takes)
                 steps.append("cleaned up")
 
-        self.patch("bellwether._tasks.SLOW_CLEAN_UP", MOMENT / 10)
+        self.patch("bellwether._tasks.SLOW_CLEAN_UP", limit)
         self.script = [yes()]
         self.assertRaises(asyncio.CancelledError, asyncio.run, lead())
-        self.assertEqual(steps, ["cleaned up"])
+        return steps

@@ -182,8 +182,8 @@ impl Promises {
         }
         if is_slow {
             warn!(
-                "no longer waiting for the leader's work, whose end the application has not reported; make it stop \
-                 sooner, or raise the shorter of its stop_within and --drain-timeout"
+                "no longer waiting for the leader's work, whose end the application has not reported; if it still \
+                 runs, make it stop sooner, or raise the shorter of its stop_within and --drain-timeout"
             );
         }
     }
