@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bellwether::api::PUSH_SLOTS_MAX;
-use bellwether::election::{HandoverAnswer, HandoverRefusal, View};
+use bellwether::election::{Event, HandoverAnswer, HandoverRefusal, View};
 use bellwether::named::Named as _;
 use bellwether::telemetry::metrics::RequestPath;
 use serde_json::{Value, json};
@@ -193,6 +193,7 @@ impl DocumentedAnswers {
     }
 
     async fn ask_to_resign(&mut self) -> Result<()> {
+        assert_eq!(self.sidecar.commands.try_recv()?, Event::OwnerAsked, "the queue has room for one event");
         for (request, result, status) in [(1, Err(HandoverRefusal::NotInLine), 422), (2, Ok(term(48_300)), 202)] {
             self.sidecar.publish(View { handover: Some(HandoverAnswer { request, result }), ..leading() });
             self.ask("POST", "/resign?to=web-2", status).await?;

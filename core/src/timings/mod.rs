@@ -182,6 +182,7 @@ impl Timings {
             attempt_timeout: self.attempt_timeout.min(lease_ttl / 6).min(rest / 4),
             safety_margin,
             stop_time: Duration::ZERO,
+            drains_command: false,
             failover_time: None,
             ..self
         }
