@@ -288,6 +288,9 @@ impl FailedRun {
             (Overload, _) => &["the_election_goes_on", "requests_are_paced"],
             (Slow, _) => &["a_slow_store_costs_only_time"],
             (_, Some(Core(Protection::NoRenewalInDrain))) => &["a_planned_stop_waits_for_the_work"],
+            (_, Some(Core(Protection::NoOwnerDrain))) => {
+                &["a_planned_stop_waits_for_the_work", "answers_hold_for_their_validity"]
+            }
             (Updates, _) => &["an_update_hands_over_twice_at_most"],
             (_, Some(Core(Protection::HandoverToEqual))) => &["priority_hands_over_only_upwards"],
             (_, Some(Core(Protection::AnyDeletionCounts))) => &["only_a_deleted_lock_counts_as_deleted"],
