@@ -1,0 +1,118 @@
+package dev.bellwether;
+
+import dev.bellwether.BellwetherException.Setting;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+
+/** The name and schedule of a job, which must be the same on all replicas. It is immutable. */
+public final class Job {
+    /** A run outlasts a restart of the sidecar, or an election in the store. */
+    private static final Duration TTL_DEFAULT = Duration.ofSeconds(30);
+
+    // These are the sidecar's limits. They are checked here too, so that a mistake does not wait until the job is due.
+    private static final Pattern NAME = Pattern.compile("[a-z0-9]([a-z0-9_-]{0,61}[a-z0-9])?");
+    private static final Duration INTERVAL_MIN = Duration.ofSeconds(10);
+    private static final Duration INTERVAL_MAX = Duration.ofDays(366);
+    private static final Duration TTL_MIN = Duration.ofSeconds(2);
+    private static final Duration TTL_MAX = Duration.ofHours(1);
+
+    enum Repeats {
+        NONE,
+        FAILED,
+        ANY
+    }
+
+    final String name;
+    /** The parameters that tell the sidecar which scheduled time a call belongs to. */
+    final Map<String, String> times;
+
+    final Duration ttl;
+    final Repeats repeats;
+
+    private Job(String name, Map<String, String> times, Duration ttl, Repeats repeats) {
+        require(
+                NAME.matcher(name).matches(),
+                name,
+                "the name is not valid; use up to 63 of a-z, 0-9, - and _, with a letter or digit at both ends");
+        require(
+                ttl.compareTo(TTL_MIN) >= 0 && ttl.compareTo(TTL_MAX) <= 0,
+                name,
+                "the ttl is out of range; use 2 s to 1 h");
+        this.name = name;
+        this.times = times;
+        this.ttl = ttl;
+        this.repeats = repeats;
+    }
+
+    /**
+     * Describes a job by the five fields of a crontab or a name such as {@code @daily}, in a time zone such as
+     * {@code Europe/Oslo}. A call belongs to the most recent scheduled time.
+     */
+    public static Job cron(String name, String schedule, String timezone) {
+        require(
+                schedule.strip().matches("@\\w+|\\S+(\\s+\\S+){4}"),
+                name,
+                "the schedule is not valid; use five fields without seconds, such as \"0 2 * * *\"");
+        return new Job(name, Map.of("schedule", schedule, "timezone", timezone), TTL_DEFAULT, Repeats.NONE);
+    }
+
+    /** Describes a job by its usual interval. A call is a new run if half of the interval has passed since the last. */
+    public static Job every(String name, Duration interval) {
+        require(
+                interval.compareTo(INTERVAL_MIN) >= 0 && interval.compareTo(INTERVAL_MAX) <= 0,
+                name,
+                "the interval is out of range; use 10 s to 366 days");
+        return new Job(name, Map.of("every", interval.toMillis() + "ms"), TTL_DEFAULT, Repeats.NONE);
+    }
+
+    /** Describes one run by its scheduled time and those before and after it, for a scheduler that computes them. */
+    public static Job between(String name, Instant previous, Instant slot, Instant next) {
+        var gap = Stream.of(Duration.between(previous, slot), Duration.between(slot, next), INTERVAL_MAX)
+                .min(Duration::compareTo)
+                .orElseThrow();
+        var job = every(name, gap).at(slot);
+        // They tell the sidecar that a weekend is no delay. It accepts them only if they are a minute away.
+        return gap.toMinutes() < 1 ? job : job.with("previous_slot", previous).with("next_slot", next);
+    }
+
+    /** Names the scheduled time, so that a late call still counts for the right run. */
+    public Job at(Instant slot) {
+        return with("slot", slot);
+    }
+
+    /** Sets how long a run lasts without a renewal, by default 30 seconds. The work itself may take longer. */
+    public Job withTtl(Duration ttl) {
+        return new Job(name, times, ttl, repeats);
+    }
+
+    /** Lets a call repeat a run that has failed, for a scheduler that retries. */
+    public Job retryFailed() {
+        return new Job(name, times, ttl, Repeats.FAILED);
+    }
+
+    /** Repeats the last run, however it has ended. Use it for one call on one replica, never in a scheduler. */
+    public Job again() {
+        return new Job(name, times, ttl, Repeats.ANY);
+    }
+
+    private Job with(String parameter, Instant time) {
+        var more = new HashMap<>(times);
+        more.put(parameter, time.toString());
+        return new Job(name, more, ttl, repeats);
+    }
+
+    private static void require(boolean isValid, String name, String problem) {
+        if (!isValid) {
+            throw new Setting("job \"" + name + "\": " + problem);
+        }
+    }
+
+    @Override
+    public String toString() {
+        return "job " + name;
+    }
+}

@@ -1,0 +1,225 @@
+package dev.bellwether.spring;
+
+import dev.bellwether.BellwetherException;
+import dev.bellwether.Campaign;
+import dev.bellwether.FakeSidecar;
+import dev.bellwether.Hold;
+import dev.bellwether.Job;
+import dev.bellwether.Sidecar;
+import dev.bellwether.Work;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
+import java.util.function.Supplier;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
+import org.springframework.context.SmartLifecycle;
+import org.springframework.scheduling.SchedulingAwareRunnable;
+import org.springframework.scheduling.annotation.SchedulingConfigurer;
+import org.springframework.scheduling.config.ScheduledTaskRegistrar;
+import org.springframework.scheduling.support.ScheduledMethodRunnable;
+import org.springframework.util.Assert;
+import org.springframework.util.ReflectionUtils;
+
+/** Runs the annotated methods of one application, and makes its shutdown wait for them. */
+final class Guards implements SmartLifecycle, SchedulingConfigurer {
+    private static final Log LOG = LogFactory.getLog("dev.bellwether");
+    /** A healthy store decides in milliseconds. All other scheduled methods may have to wait for this time. */
+    private static final Duration DECISION_WAIT = Duration.ofMillis(500);
+    /** A cancelled request loses its run if it was granted, so a shutdown gives it the sidecar's time for a response. */
+    private static final Duration LAST_DECISION_WAIT = Duration.ofSeconds(5);
+
+    private final Supplier<Sidecar> sidecar;
+    private final Supplier<Duration> stopWithin;
+    private volatile boolean hasJobs;
+    private volatile boolean hasLeaderWork;
+    private volatile ScheduledTaskRegistrar registrar;
+
+    // The monitor of this object guards the following fields.
+    private final List<ScheduledRun> runs = new ArrayList<>();
+    private Campaign campaign;
+    private Thread startupCheck;
+    private boolean isRunning;
+
+    Guards(Supplier<Sidecar> sidecar, Supplier<Duration> stopWithin) {
+        this.sidecar = sidecar;
+        this.stopWithin = stopWithin;
+    }
+
+    MethodInterceptor leaderOnly(boolean isEnabled) {
+        hasLeaderWork |= isEnabled;
+        return call -> {
+            var current = campaign();
+            if (current != null) {
+                current.runIfLeader(workOf(call));
+            }
+            return null;
+        };
+    }
+
+    MethodInterceptor once(Supplier<Job> currentJob, boolean isEnabled, String scheduler) {
+        hasJobs |= isEnabled;
+        return call -> {
+            var job = currentJob.get();
+            Assert.state(
+                    isEnabled || sidecar.get() instanceof FakeSidecar,
+                    job + " has no scheduled time, because its schedule is disabled; enable it to call the method");
+            if (Again.takeRequest()) {
+                sidecar.get().once(job.again(), workOf(call));
+            } else if (isCalledByScheduler()) {
+                runScheduled(job, workOf(call), task -> schedule(task, scheduler));
+            } else if (!sidecar.get().once(job, workOf(call))) {
+                LOG.info(job + ": the call is skipped, because another call has this run; Again.run repeats a run");
+            }
+            return null;
+        };
+    }
+
+    /**
+     * Throws a loss inside the transaction. Spring would commit after an {@link InterruptedException}, and after a
+     * method that has not noticed the loss.
+     */
+    static Object failOnLoss(MethodInvocation call) throws Exception {
+        Hold.current().run(workOf(call));
+        return null;
+    }
+
+    private static Work workOf(MethodInvocation call) {
+        return hold -> {
+            try {
+                call.proceed();
+            } catch (Throwable failure) {
+                ReflectionUtils.rethrowException(failure);
+            }
+        };
+    }
+
+    /** Any other caller expects that the work is done when the method returns, so its call is never deferred. */
+    private static boolean isCalledByScheduler() {
+        String scheduler = ScheduledMethodRunnable.class.getName();
+        return StackWalker.getInstance()
+                .walk(frames -> frames.anyMatch(it -> it.getClassName().equals(scheduler)));
+    }
+
+    private void runScheduled(Job job, Work method, Executor scheduler) throws InterruptedException {
+        ScheduledRun run;
+        Duration wait;
+        synchronized (this) {
+            if (!isRunning) {
+                LOG.info(job + ": the application is stopping, and leaves this run to another replica");
+                return;
+            }
+            runs.removeIf(ScheduledRun::hasEnded);
+            // During an outage, the waits of many jobs would add up.
+            wait = runs.stream().anyMatch(ScheduledRun::isDeferred) ? Duration.ZERO : DECISION_WAIT;
+            run = new ScheduledRun(sidecar.get(), job, method, scheduler);
+            runs.add(run);
+        }
+        run.runOrDefer(wait);
+    }
+
+    private record QualifiedTask(Runnable task, String getQualifier) implements SchedulingAwareRunnable {
+        @Override
+        public void run() {
+            task.run();
+        }
+    }
+
+    private void schedule(Runnable task, String qualifier) {
+        try {
+            registrar.getScheduler().schedule(new QualifiedTask(task, qualifier), Instant.now());
+        } catch (RuntimeException shutDown) {
+            // No other replica can get a run that was granted here.
+            task.run();
+        }
+    }
+
+    /** Returns null if the application has not started, or has stopped. */
+    private synchronized Campaign campaign() {
+        if (isRunning && campaign == null) {
+            campaign = sidecar.get().campaign(stopWithin.get());
+        }
+        return campaign;
+    }
+
+    /** Spring calls this only if scheduling is enabled. A process that schedules nothing must not take the leadership. */
+    @Override
+    public synchronized void configureTasks(ScheduledTaskRegistrar tasks) {
+        registrar = tasks;
+        if (hasLeaderWork) {
+            campaign();
+        }
+        if (hasJobs) {
+            var checked = sidecar.get();
+            startupCheck = new Thread(() -> check(checked), "bellwether-check");
+            startupCheck.setDaemon(true);
+            startupCheck.start();
+        }
+    }
+
+    private static void check(Sidecar checked) {
+        try {
+            checked.checkJobs();
+        } catch (BellwetherException failure) {
+            LOG.error("@Once methods cannot run on this replica at present: " + failure.getMessage());
+        } catch (InterruptedException stopped) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    @Override
+    public synchronized void start() {
+        isRunning = true;
+        campaign = null;
+    }
+
+    @Override
+    public synchronized boolean isRunning() {
+        return isRunning;
+    }
+
+    @Override
+    public void stop() {
+        var stopped = new CompletableFuture<Void>();
+        stop(() -> stopped.complete(null));
+        stopped.join();
+    }
+
+    /** Spring stops this bean first, and waits for the callback until spring.lifecycle.timeout-per-shutdown-phase. */
+    @Override
+    public synchronized void stop(Runnable callback) {
+        isRunning = false;
+        if (startupCheck != null) {
+            startupCheck.interrupt();
+        }
+        runs.removeIf(ScheduledRun::hasEnded);
+        var open = List.copyOf(runs);
+        var last = campaign;
+        var thread = new Thread(() -> drain(last, open, callback), "bellwether-shutdown");
+        thread.setDaemon(true);
+        thread.start();
+    }
+
+    private static void drain(Campaign last, List<ScheduledRun> open, Runnable callback) {
+        long lastDecision = System.nanoTime() + LAST_DECISION_WAIT.toNanos();
+        open.forEach(run -> LOG.info(run + ": the shutdown waits for this run"));
+        try {
+            if (last != null) {
+                last.close();
+            }
+            open.forEach(run -> run.cancelAfter(Duration.ofNanos(lastDecision - System.nanoTime())));
+            for (var run : open) {
+                run.awaitEnd();
+            }
+        } catch (InterruptedException stopped) {
+            Thread.currentThread().interrupt();
+        } finally {
+            callback.run();
+        }
+    }
+}

@@ -1,0 +1,16 @@
+package dev.bellwether.spring;
+
+import java.lang.annotation.Documented;
+import java.lang.annotation.ElementType;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.lang.annotation.Target;
+
+/**
+ * Skips a {@code @Scheduled} method unless this process leads. Use it for a {@code fixedDelay}, and for periods below 10
+ * seconds. All such methods share one leadership.
+ */
+@Documented
+@Retention(RetentionPolicy.RUNTIME)
+@Target(ElementType.METHOD)
+public @interface LeaderOnly {}

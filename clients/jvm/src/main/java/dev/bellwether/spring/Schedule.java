@@ -1,0 +1,124 @@
+package dev.bellwether.spring;
+
+import dev.bellwether.Job;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.ZoneId;
+import org.springframework.format.annotation.DurationFormat;
+import org.springframework.format.datetime.standard.DurationFormatterUtils;
+import org.springframework.scheduling.annotation.Scheduled;
+import org.springframework.scheduling.support.CronExpression;
+import org.springframework.util.Assert;
+import org.springframework.util.StringUtils;
+import org.springframework.util.StringValueResolver;
+
+/** Finds the scheduled time that a call belongs to. Spring does not pass it to the method. */
+sealed interface Schedule {
+    /** The sidecar accepts no shorter interval, because the clocks of two machines can differ by seconds. */
+    Duration GAP_MIN = Duration.ofSeconds(10);
+
+    Job jobAt(String name, Instant now);
+
+    /** Reads the annotation as Spring does. */
+    static Schedule of(Scheduled scheduled, StringValueResolver placeholders) {
+        String cron = placeholders.resolveStringValue(scheduled.cron());
+        String rate = placeholders.resolveStringValue(scheduled.fixedRateString());
+        if (Scheduled.CRON_DISABLED.equals(cron) && scheduled.fixedRate() < 0 && !StringUtils.hasText(rate)) {
+            return new Disabled();
+        } else if (StringUtils.hasText(cron)) {
+            String zone = placeholders.resolveStringValue(scheduled.zone());
+            return Cron.of(
+                    cron,
+                    StringUtils.hasText(zone)
+                            ? StringUtils.parseTimeZoneString(zone).toZoneId()
+                            : ZoneId.systemDefault());
+        }
+        var unit = scheduled.timeUnit().toChronoUnit();
+        var period = StringUtils.hasText(rate)
+                ? DurationFormatterUtils.detectAndParse(rate, DurationFormat.Unit.fromChronoUnit(unit))
+                : Duration.of(scheduled.fixedRate(), unit);
+        Assert.isTrue(
+                !period.isNegative(),
+                "a delay has no scheduled times that the replicas share; use cron or fixedRate, or replace @Once with"
+                        + " @LeaderOnly");
+        checkGap(period);
+        return new Rate(period);
+    }
+
+    private static void checkGap(Duration gap) {
+        Assert.isTrue(
+                gap.compareTo(GAP_MIN) >= 0, "its runs are less than 10 seconds apart; replace @Once with @LeaderOnly");
+    }
+
+    /** Only the fake runs such a job, and it ignores the interval. */
+    record Disabled() implements Schedule {
+        @Override
+        public Job jobAt(String name, Instant now) {
+            return Job.every(name, GAP_MIN);
+        }
+    }
+
+    /** Each replica counts from its own start, so the periods that they share count from 1970. */
+    record Rate(Duration period) implements Schedule {
+        @Override
+        public Job jobAt(String name, Instant now) {
+            long millis = now.toEpochMilli();
+            // After a rollout, a run early in one period can be followed by one late in the next. A job is late after
+            // one and a half intervals, which this interval makes two periods.
+            var interval = period.multipliedBy(4).dividedBy(3);
+            return Job.every(name, interval).at(Instant.ofEpochMilli(millis - millis % period.toMillis()));
+        }
+    }
+
+    record Cron(CronExpression expression, ZoneId zone) implements Schedule {
+        /** The scheduler fires early if the clock was set back. The sidecar allows as much for a crontab. */
+        private static final long EARLY_SECONDS_MAX = 10;
+        /** Only the field for seconds makes gaps below a minute, and one minute has room for six that are long enough. */
+        private static final int GAPS_TO_CHECK = 7;
+
+        static Cron of(String text, ZoneId zone) {
+            var cron = new Cron(CronExpression.parse(text), zone);
+            boolean runsEveryMinute = text.strip().matches("\\S+( +([*?]|\\*/1|0/1)){5}");
+            var time = cron.after(Instant.now());
+            for (int i = 0; i < GAPS_TO_CHECK; i++) {
+                var gap = Duration.between(time, cron.after(time));
+                checkGap(gap);
+                Assert.isTrue(
+                        gap.toMinutes() > 0 || runsEveryMinute,
+                        "it runs several times a minute but not all the time, so each pause would count as a delay;"
+                                + " run it at most once a minute, or replace @Once with @LeaderOnly");
+                time = time.plus(gap);
+            }
+            return cron;
+        }
+
+        @Override
+        public Job jobAt(String name, Instant now) {
+            var next = after(now);
+            var last = before(next);
+            long gap = Math.min(
+                    Duration.between(last, next).toSeconds(),
+                    Duration.between(next, after(next)).toSeconds());
+            var slot = now.plusSeconds(Math.min(EARLY_SECONDS_MAX, gap / 10)).isBefore(next) ? last : next;
+            return Job.between(name, before(slot), slot, after(slot));
+        }
+
+        private Instant after(Instant time) {
+            var next = expression.next(time.atZone(zone));
+            Assert.notNull(next, "its cron expression is never due; correct it, or disable it with \"-\"");
+            return next.toInstant();
+        }
+
+        /** Spring computes only forwards, so the search begins ever further back. */
+        private Instant before(Instant slot) {
+            var found = slot;
+            for (long seconds = 1; !found.isBefore(slot); seconds *= 2) {
+                found = after(slot.minusSeconds(seconds));
+            }
+            for (var next = after(found); next.isBefore(slot); next = after(next)) {
+                found = next;
+            }
+            return found;
+        }
+    }
+}

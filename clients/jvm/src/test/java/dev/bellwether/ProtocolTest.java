@@ -1,0 +1,107 @@
+package dev.bellwether;
+
+import static dev.bellwether.ScriptedSidecar.AWAY;
+import static dev.bellwether.ScriptedSidecar.GRANTED;
+import static dev.bellwether.ScriptedSidecar.http;
+import static dev.bellwether.ScriptedSidecar.parameter;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import dev.bellwether.BellwetherException.Setting;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** Responses that the real sidecar of tests/clients does not give on request. */
+class ProtocolTest {
+    private static final Job JOB = Job.every("report", Duration.ofHours(1));
+    private static final Work NEVER = hold -> {
+        throw new AssertionError("the work has started");
+    };
+
+    private static String leader(String request, int status, String fields) {
+        return http(status, "{'owner':'" + parameter(request, "owner") + "','version':'1','term':7," + fields + "}");
+    }
+
+    @Test
+    void onlyTheTopLevelOfABodyCounts() {
+        String json = """
+            {"term": 7, "by": null, "data": {"term": 8, "list": ["}", 1]}, "error": "\\"term\\":9 $1 \\\\n \\u00e9"}\
+            """;
+        assertThat(Response.fieldsOf(json)).isEqualTo(Map.of("term", "7", "error", "\"term\":9 $1 \\n é"));
+        assertThat(Response.fieldsOf("{\"a\":\"" + "x\\n".repeat(100_000) + "\"}")
+                        .get("a"))
+                .hasSize(200_000);
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"localhost:4040", "unix:/run/b.sock", "http://me:secret@localhost:1", "http://a:70000"})
+    void aWrongAddressIsRefusedWithoutItsPassword(String api) {
+        assertThatThrownBy(() -> new Sidecar(api, Duration.ZERO))
+                .hasMessageContaining("BELLWETHER_API")
+                .hasMessageNotContaining("secret");
+    }
+
+    @Test
+    void anotherServerOrASidecarWithoutOwnersStartsNoWork() throws Exception {
+        for (String response : List.of(
+                "SSH-2.0\r\n",
+                http(200, "<html>"),
+                http(404, "{'error':'no route'}"),
+                http(200, "{'version':'1','term':1,'valid_for_ms':60000}"))) {
+            try (var server = new ScriptedSidecar(request -> response)) {
+                assertThatThrownBy(() -> server.client().lead(NEVER)).isInstanceOf(Setting.class);
+                assertThatThrownBy(() -> server.client().once(JOB, NEVER)).hasMessageContaining("0.3.0 or newer");
+            }
+        }
+    }
+
+    @Test
+    void theStartAndTheEndOfARunAreRepeatedUnchanged() throws Exception {
+        var responses = List.of("", GRANTED.substring(0, GRANTED.length() - 9), AWAY, GRANTED, AWAY, GRANTED)
+                .iterator();
+        try (var server = new ScriptedSidecar(request -> responses.next())) {
+            assertThat(server.client().once(JOB.withTtl(Duration.ofHours(1)), hold -> {}))
+                    .isTrue();
+            assertThat(server.requestsWith("slot=")).hasSize(4).containsOnly(server.requests.get(0));
+            assertThat(server.requestsWith("exit_code=0")).hasSize(2);
+        }
+    }
+
+    @Test
+    void aPlannedStopInterruptsTheWorkOnlyWhenTheSidecarWaitsNoLonger() throws Exception {
+        var waits = new AtomicInteger(600_000);
+        var holds = new AtomicInteger();
+        try (var server = new ScriptedSidecar(it -> it.contains("stop_within") && holds.get() == 1
+                ? leader(it, 503, "'stopping_for_ms':" + waits)
+                : leader(it, 200, "'valid_for_ms':600000"))) {
+            server.client().lead(hold -> {
+                if (holds.incrementAndGet() == 1) {
+                    assertThat(hold.await(Duration.ofHours(1))).isTrue();
+                    assertThat(Thread.currentThread().isInterrupted()).isFalse();
+                    waits.set(0);
+                    Thread.sleep(Long.MAX_VALUE);
+                }
+            });
+            assertThat(holds).hasValue(2);
+            assertThat(server.requestsWith("outcome")).isEmpty();
+        }
+    }
+
+    @Test
+    void aLeaderThatKeepsLosingItsHoldReportsAFailure() throws Exception {
+        try (var server =
+                new ScriptedSidecar(it -> it.contains("stop_within") ? AWAY : leader(it, 200, "'valid_for_ms':400"))) {
+            server.client().lead(hold -> {
+                if (server.requestsWith("outcome=failed").isEmpty()) {
+                    Thread.sleep(Long.MAX_VALUE);
+                }
+            });
+            assertThat(server.requestsWith("DELETE").get(0)).doesNotContain("outcome");
+        }
+    }
+}

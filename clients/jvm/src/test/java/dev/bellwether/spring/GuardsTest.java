@@ -1,0 +1,265 @@
+package dev.bellwether.spring;
+
+import static dev.bellwether.ScriptedSidecar.AWAY;
+import static dev.bellwether.ScriptedSidecar.GRANTED;
+import static dev.bellwether.ScriptedSidecar.inThread;
+import static dev.bellwether.ScriptedSidecar.until;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import dev.bellwether.BellwetherException.Lost;
+import dev.bellwether.FakeSidecar;
+import dev.bellwether.FakeSidecar.RunState;
+import dev.bellwether.Hold;
+import dev.bellwether.ScriptedSidecar;
+import dev.bellwether.Sidecar;
+import dev.bellwether.Work;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicReference;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.jdbc.core.simple.JdbcClient;
+import org.springframework.scheduling.annotation.EnableScheduling;
+import org.springframework.scheduling.annotation.Scheduled;
+import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+class GuardsTest {
+    private final FakeSidecar fake = new FakeSidecar();
+    private final List<String> events = new CopyOnWriteArrayList<>();
+
+    @EnableAutoConfiguration
+    @EnableScheduling
+    static class Application {}
+
+    /** Only the tests call these methods. */
+    static class Writer {
+        private final JdbcClient database;
+        private final Work work;
+
+        Writer(JdbcClient database, Work work) {
+            this.database = database;
+            this.work = work;
+            database.sql("CREATE TABLE runs (term BIGINT)").update();
+        }
+
+        @Scheduled(cron = "-")
+        @Once("report")
+        @Transactional
+        void report() throws Exception {
+            database.sql("INSERT INTO runs VALUES (?)")
+                    .param(Hold.current().term())
+                    .update();
+            work.run(Hold.current());
+        }
+
+        @Scheduled(cron = "-")
+        @LeaderOnly
+        @Transactional
+        void lead() throws Exception {
+            report();
+        }
+
+        int rows() {
+            return database.sql("SELECT COUNT(*) FROM runs")
+                    .query(Integer.class)
+                    .single();
+        }
+    }
+
+    /** The scheduler calls this job once, at startup. */
+    static class Daily {
+        @Autowired
+        Work work;
+
+        @Scheduled(fixedRateString = "1d")
+        @Once(value = "daily", ttl = "1h")
+        @Transactional
+        void run() throws Exception {
+            work.run(Hold.current());
+        }
+    }
+
+    static class Leading {
+        @Autowired
+        Work work;
+
+        @Scheduled(fixedDelayString = "1d")
+        @LeaderOnly
+        void run() throws Exception {
+            work.run(Hold.current());
+        }
+    }
+
+    static class Unguarded {
+        final Semaphore calls = new Semaphore(0);
+
+        @Scheduled(fixedDelay = 10)
+        void run() {
+            calls.release();
+        }
+    }
+
+    static class Manual implements Runnable {
+        @Override
+        @Scheduled(fixedRateString = "1d", initialDelayString = "1d")
+        @Once("manual")
+        public void run() {}
+    }
+
+    private static ApplicationContextRunner application(Sidecar sidecar, Class<?> bean, Work work) {
+        return new ApplicationContextRunner()
+                .withUserConfiguration(Application.class)
+                .withBean(Sidecar.class, () -> sidecar)
+                .withBean(Work.class, () -> work)
+                .withBean(bean);
+    }
+
+    @Test
+    void theFakeDecidesEachCallAtOnce() {
+        application(fake, Writer.class, hold -> {}).run(context -> {
+            var writer = context.getBean(Writer.class);
+            for (int round = 1; round <= 20; round++) {
+                fake.grant();
+                writer.report();
+                writer.lead();
+                fake.takeAway();
+                writer.report();
+                writer.lead();
+                assertThat(writer.rows()).isEqualTo(2 * round);
+            }
+        });
+    }
+
+    @Test
+    void aFailedCommitIsAFailedRun() {
+        var failure = new IllegalStateException("the commit fails");
+        Work work = hold -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void beforeCommit(boolean readOnly) {
+                throw failure;
+            }
+        });
+        application(fake, Writer.class, work).run(context -> {
+            assertThatThrownBy(context.getBean(Writer.class)::report).isSameAs(failure);
+            assertThat(fake.runs("report")).containsExactly(RunState.FAILED);
+        });
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aLossRollsBackWhetherTheMethodNoticesItOrNot(boolean notices) {
+        Work work = hold -> {
+            fake.takeAway();
+            if (notices) {
+                Thread.sleep(Long.MAX_VALUE);
+            }
+        };
+        application(fake, Writer.class, work).run(context -> {
+            var writer = context.getBean(Writer.class);
+            assertThatThrownBy(writer::report).isInstanceOf(Lost.class);
+            fake.grant();
+            assertThatThrownBy(writer::lead).isInstanceOf(Lost.class);
+            assertThat(writer.rows()).isZero();
+            assertThat(fake.runs("report")).containsExactly(RunState.LOST);
+        });
+    }
+
+    @Test
+    void anOutageStallsNoOtherMethodAndTheJobThenRunsOnTheSchedulerInItsTransaction() throws Exception {
+        var response = new AtomicReference<>(AWAY);
+        Work work = hold -> events.add(
+                Thread.currentThread().getName() + " " + TransactionSynchronizationManager.isActualTransactionActive());
+        try (var server = new ScriptedSidecar(request -> response.get())) {
+            application(server.client(), Daily.class, work)
+                    .withBean(Unguarded.class)
+                    .run(context -> {
+                        until(() -> !server.requestsWith("POST").isEmpty());
+                        var calls = context.getBean(Unguarded.class).calls;
+                        calls.drainPermits();
+                        calls.acquire(3);
+                        response.set(GRANTED);
+                        until(() -> !server.requestsWith("exit_code=0").isEmpty());
+                        assertThat(events).containsExactly("scheduling-1 true");
+                    });
+        }
+    }
+
+    @Test
+    void aRunThatIsGrantedDuringTheShutdownIsNotLost() throws Exception {
+        var response = new CompletableFuture<String>();
+        try (var server = new ScriptedSidecar(it -> it.startsWith("POST") ? response.join() : GRANTED)) {
+            application(server.client(), Daily.class, hold -> events.add("run"))
+                    .withBean(Unguarded.class)
+                    .run(context -> {
+                        until(() -> !server.requestsWith("POST").isEmpty());
+                        var calls = context.getBean(Unguarded.class).calls;
+                        calls.drainPermits();
+                        calls.acquire();
+                        var guards = context.getBean(Guards.class);
+                        inThread(() -> {
+                            until(() -> !guards.isRunning());
+                            return response.complete(GRANTED);
+                        });
+                    });
+            assertThat(events).containsExactly("run");
+            assertThat(server.requestsWith("exit_code=0")).hasSize(1);
+        }
+    }
+
+    /** With this property, Spring itself does not wait for the scheduler. */
+    @ParameterizedTest
+    @ValueSource(classes = {Daily.class, Leading.class})
+    void theShutdownWaitsForRunningWork(Class<?> bean) {
+        var guards = new CompletableFuture<Guards>();
+        Work work = hold -> {
+            events.add("begins");
+            until(() -> !guards.join().isRunning());
+            Thread.sleep(500);
+            events.add("ends");
+        };
+        application(fake, bean, work)
+                .withPropertyValues("spring.task.scheduling.shutdown.await-termination=true")
+                .run(context -> {
+                    guards.complete(context.getBean(Guards.class));
+                    until(() -> !events.isEmpty());
+                });
+        assertThat(events).containsExactly("begins", "ends");
+    }
+
+    /** Spring's test framework stops and restarts the contexts that it caches. */
+    @Test
+    void aRestartedContextLeadsAgain() {
+        application(fake, Writer.class, hold -> {}).run(context -> {
+            var writer = context.getBean(Writer.class);
+            assertThat(fake.runs(FakeSidecar.LEADERSHIP)).isEmpty();
+            writer.lead();
+            context.stop();
+            writer.lead();
+            context.start();
+            writer.lead();
+            assertThat(writer.rows()).isEqualTo(2);
+        });
+    }
+
+    @Test
+    void onlyTheCallInsideAgainRepeatsARun() throws Exception {
+        try (var server = new ScriptedSidecar(request -> GRANTED)) {
+            application(server.client(), Manual.class, hold -> {}).run(context -> {
+                Again.run(context.getBean(Manual.class));
+                context.getBean(Manual.class).run();
+                assertThat(server.requestsWith("exit_code=0")).hasSize(2);
+                assertThat(server.requestsWith("again=true")).hasSize(1);
+                assertThatThrownBy(() -> Again.run(new Manual())).hasMessageContaining("bypassed");
+            });
+        }
+    }
+}
