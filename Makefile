@@ -2,7 +2,7 @@
 #
 # Each target fetches the tools that it needs and that the machine lacks (protoc, etcd, Kubernetes, PostgreSQL, Helm, linters). It
 # needs no root for this and keeps them in ~/.cache/bellwether: see scripts/tools.sh. Install these yourself: Rust (rustup or a
-# package), make, git, and Python with pip; Go for lint and dist; Go, a JDK and Maven for the benchmarks.
+# package), make, git, and Python with pip; Go, a JDK and Maven for lint, test-slow, dist and the benchmarks.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -170,7 +170,7 @@ faults-deputy faults-locks faults-shards: faults-%:
 
 .PHONY: lint
 lint: ## Check formatting, clippy, dependencies, client packages, scripts, YAML, charts and manifests, workflows, links, spelling
-	@$(WITH) protoc helm kubectl lint npm node-tools recipes actionlint lychee mdbook -- scripts/lint.sh
+	@$(WITH) protoc helm kubectl lint npm node-tools recipes jvm actionlint lychee mdbook -- scripts/lint.sh
 
 .PHONY: advisories
 advisories: ## Look the crates up in the RustSec database of vulnerabilities (needs the network)

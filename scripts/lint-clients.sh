@@ -2,7 +2,7 @@
 # Checks the packages in clients/, and the programs in their languages: tests, examples and recipes. `make lint` runs all
 # checks. It writes nothing into the checkout.
 #
-#   scripts/tools.sh with lint npm node-tools recipes -- scripts/lint-clients.sh python|node|go|java|versions
+#   scripts/tools.sh with lint npm node-tools recipes jvm -- scripts/lint-clients.sh python|node|go|java|versions
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -84,11 +84,15 @@ check_go() {
 }
 
 check_java() {
-  if ! javac --version >/dev/null 2>&1; then
-    echo "not checked: there is no javac"
-    return
+  local sources
+  mapfile -t sources < <(files {clients,examples,tests/clients}/'*.java')
+  if ! java-format --dry-run --set-exit-if-changed "${sources[@]}"; then
+    echo "format these files with: scripts/tools.sh with jvm -- java-format --replace FILE…"
+    code=1
   fi
-  try javac -Xlint:all -Werror -d "$work" examples/*/*.java
+  # The manifests of some jars name others that Maven has not fetched, so their paths are not checked.
+  try javac --release 17 -encoding UTF-8 -proc:none -Xlint:all,-path -Xdoclint:all,-missing -Werror \
+    -cp "$BELLWETHER_JVM/spring-boot-3/*" -d "$work" "${sources[@]}"
 }
 
 # has FILE TEXT
@@ -100,6 +104,7 @@ check_versions() {
   version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
   has clients/python/pyproject.toml "version = \"$version\""
   has clients/node/package.json "\"version\": \"$version\""
+  for file in {clients/jvm,examples/recipes/*}/pom.xml; do has "$file" "<version>$version</version>"; done
   for file in examples/recipes/*/requirements.txt; do has "$file" "bellwether-client==$version"; done
   for file in examples/recipes/*/package.json; do has "$file" "\"bellwether-client\": \"$version\""; done
   for file in $(files {examples,tests/clients}/'*go.mod'); do has "$file" "bellwether.dev/clients/go v$version"; done

@@ -42,7 +42,7 @@ check_texts() {
   check "Python package, examples and recipes" scripts/lint-clients.sh python
   check "Node.js package, examples and recipes" scripts/lint-clients.sh node
   check "Go package, examples and recipes" scripts/lint-clients.sh go
-  check "Java examples" scripts/lint-clients.sh java
+  check "JVM library, examples and recipe" scripts/lint-clients.sh java
   check "versions of the packages" scripts/lint-clients.sh versions
   check "YAML" yamllint --strict .
   check "charts, manifests, rules, dashboard, Dockerfile" scripts/lint-charts.sh

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Builds the packages in clients/ into FOLDER: a wheel and an sdist, an npm tarball, and a zip with the Go module.
+"""Builds the packages in clients/ into FOLDER: a wheel and an sdist, an npm tarball, a zip with the Go module,
+and a jar with its sources, Javadoc and POM.
 
     scripts/tools.sh with wheel npm node-tools -- scripts/pack-clients.py FOLDER
 
 Each is built from a copy with the licence, so nothing is written into the checkout. The same commit gives the same
-files. Another Python or Node.js may compress them differently.
+files. Another Python, Node.js or JDK may compress them differently.
 """
 
 import io
@@ -20,6 +21,7 @@ import zipfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
+VERSION = re.findall(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[0]
 
 
 def run(folder: Path, *command: str) -> str:
@@ -50,6 +52,19 @@ def pack_node(source: Path, output: Path) -> None:
     subprocess.run(command, cwd=source, check=True, stdout=sys.stderr)
 
 
+def pack_jvm(source: Path, output: Path, committed_at: str) -> None:
+    if not (shutil.which("mvn") and shutil.which("javac")):
+        sys.exit("the JVM library needs javac and mvn: install default-jdk and maven")
+    shutil.copyfile(source / "LICENSE", source / "src/main/resources/META-INF/LICENSE")
+    options = ["--quiet", "--batch-mode", "-Dmaven.test.skip", f"-Dproject.build.outputTimestamp={committed_at}"]
+    goals = ["package", "source:jar-no-fork", "javadoc:jar"]
+    subprocess.run(["mvn", *options, *goals], cwd=source, check=True, stdout=sys.stderr)
+    name = f"bellwether-client-{VERSION}"
+    for ending in (".jar", "-sources.jar", "-javadoc.jar"):
+        shutil.copy(source / "target" / f"{name}{ending}", output)
+    shutil.copyfile(source / "pom.xml", output / f"{name}.pom")
+
+
 def zipped(files: dict[str, bytes], moment: time.struct_time) -> bytes:
     """Writes no entries for folders: Go would count them in the module's checksum."""
     written = io.BytesIO()
@@ -63,9 +78,8 @@ def zipped(files: dict[str, bytes], moment: time.struct_time) -> bytes:
 
 def pack_go(source: Path, output: Path, moment: time.struct_time) -> None:
     """The zip has the module twice: in module/ for `replace`, and in proxy/ as the files that a GOPROXY serves."""
-    number = re.findall(r'^version = "(.*)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[0]
     path = re.findall(r"^module (\S+)", (source / "go.mod").read_text(), re.MULTILINE)[0]
-    version, top = f"v{number}", f"bellwether-client-{number}-go"
+    version, top = f"v{VERSION}", f"bellwether-client-{VERSION}-go"
     module = {str(file.relative_to(source)): file.read_bytes() for file in source.rglob("*") if file.is_file()}
     proxy = {
         "list": f"{version}\n".encode(),
@@ -93,6 +107,7 @@ def main() -> None:
         work = Path(folder)
         pack_python(copy_of("python", work), output)
         pack_node(copy_of("node", work), output)
+        pack_jvm(copy_of("jvm", work), output, committed_at)
         pack_go(copy_of("go", work), output, time.gmtime(int(committed_at)))
 
 

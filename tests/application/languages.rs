@@ -1,4 +1,4 @@
-//! The examples in Java and C#, with real sidecars. tests/clients has the languages with a package.
+//! The examples in C#, with real sidecars. tests/clients has the languages with a package.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -18,53 +18,12 @@ use tempfile::{NamedTempFile, TempDir};
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
 /// Of an answer. The tests wait for longer than this, and the work survives a stall of half of it.
 const VALIDITY: Duration = Duration::from_secs(8);
-/// A program that ends soon needs no optimized code, and one without TLS no certificates. This halves its cost.
-const JAVA_STARTS_FAST: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Djavax.net.ssl.trustStore=NONE"];
 /// The oldest .NET that still gets fixes.
 const DOTNET_MIN: u32 = 8;
 
 /// Other code that uses both examples. It obeys lines on its input: `lead NAME` and `run NAME TTL` begin a call.
 /// The work goes on, even when told to stop, until `end NAME` or `fail NAME`. `cancel NAME` cancels the call.
-const JAVA_CALLER: &str = r#"
-import java.util.concurrent.*;
-
-class Caller {
-    public static void main(String[] arguments) {
-        var orders = new java.util.HashMap<String, java.util.function.Consumer<String>>();
-        for (var input = new java.util.Scanner(System.in); input.hasNextLine(); ) {
-            var words = input.nextLine().split(" ");
-            var name = words[1];
-            if (!words[0].matches("lead|run")) { orders.get(name).accept(words[0]); continue; }
-            var end = new CompletableFuture<String>();
-            var call = new Thread(() -> {
-                try {
-                    boolean ran = true;
-                    if (words[0].equals("lead")) Leader.lead(leader -> work(name, end, leader::valid));
-                    else ran = Once.run(name, "0 2 * * *", "UTC", java.time.Duration.ofSeconds(Long.decode(words[2])),
-                            run -> work(name, end, run::valid));
-                    System.out.println(name + (ran ? " returned" : " skipped"));
-                } catch (Exception error) {
-                    System.out.println(name + " threw " + error);
-                }
-            });
-            orders.put(name, order -> { if (order.equals("cancel")) call.interrupt(); else end.complete(order); });
-            call.start();
-        }
-    }
-
-    static void work(String name, CompletableFuture<String> end, Callable<Boolean> valid) throws Exception {
-        System.out.println(name + " starts");
-        try {
-            end.get();
-        } catch (InterruptedException told) {
-            System.out.println(name + " is told" + (valid.call() ? ", but valid" : " and not valid"));
-        }
-        if (end.join().equals("fail")) throw new Exception("the work failed");
-    }
-}
-"#;
-
-/// Like [`JAVA_CALLER`]. It also starts the examples, because a project has only one entry point.
+/// It also starts the examples, because a project has only one entry point.
 const CSHARP_CALLER: &str = r#"
 static class Caller
 {
@@ -121,18 +80,6 @@ const CSHARP_PROJECT: &str = r#"
   </PropertyGroup>
 </Project>
 "#;
-
-#[test]
-fn the_java_examples_work_in_one_process_at_a_time_and_fail_loudly() -> Result<()> {
-    if major_version("javac") < Some(17) {
-        return skip("not installed: a JDK 17 or newer");
-    }
-    let mut javac = Command::new("javac");
-    javac.args(JAVA_STARTS_FAST.map(|flag| format!("-J{flag}")));
-    javac.args(["-Xlint:all", "-Werror", "Leader.java", "Once.java", "Caller.java"]);
-    let folder = compile(javac, "java", &[("Caller.java", JAVA_CALLER)])?;
-    check(&Language { runtime: "java", arguments: &JAVA_STARTS_FAST, folder: folder.path() })
-}
 
 #[test]
 fn the_csharp_examples_work_in_one_process_at_a_time_and_fail_loudly() -> Result<()> {
@@ -371,7 +318,7 @@ fn url(address: SocketAddr) -> String {
 fn major_version(program: &str) -> Option<u32> {
     let mut command = Command::new(program);
     let output = command.arg("--version").output().ok().filter(|output| output.status.success())?;
-    String::from_utf8_lossy(&output.stdout).trim_start_matches("javac ").split(['.', '-', '\n']).next()?.parse().ok()
+    String::from_utf8_lossy(&output.stdout).split(['.', '-', '\n']).next()?.parse().ok()
 }
 
 /// Runs the compiler in a new folder with both examples and these files.
@@ -403,7 +350,7 @@ impl Language<'_> {
         command.args(self.arguments).arg(class).current_dir(self.folder).env("BELLWETHER_API", api);
         // Nothing listens there, so a program that obeys the variable reaches no sidecar.
         command.env("http_proxy", url(free_loopback_address()?)).env_remove("no_proxy").env_remove("NO_PROXY");
-        command.env_remove("CLASSPATH").stdin(Stdio::piped()).stderr(file.try_clone()?).stdout(file);
+        command.stdin(Stdio::piped()).stderr(file.try_clone()?).stdout(file);
         Ok(Program { process: Process::spawn(command)?, output })
     }
 
@@ -451,7 +398,7 @@ impl Program {
         Ok(())
     }
 
-    /// A thread that a call has left behind would keep Java running.
+    /// A thread that a call has left behind would keep the program running.
     fn ends(&mut self) -> Result<()> {
         drop(self.process.child_mut().stdin.take());
         ensure!(self.process.wait_exit()?.success(), "{}", self.printed()?);

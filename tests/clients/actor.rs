@@ -24,6 +24,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use support::Moment;
 
+use crate::jvm::java;
 use crate::program::{Output, Program, READ_INTERVAL};
 use crate::runner::{Runner, build_go};
 use crate::step::Kind;
@@ -79,6 +80,10 @@ impl Actor {
                 command.env("PYTHONPATH", tree.join("clients/python")).arg(actors.join("actor.py"))
             }
             Runner::Node => command.arg(actors.join("actor.mjs")),
+            Runner::Java => {
+                command = java("Actor", None)?;
+                &mut command
+            }
             Runner::Go => {
                 command = Command::new(build_go(actors.join("go"), ".")?);
                 &mut command

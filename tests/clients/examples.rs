@@ -7,13 +7,14 @@ use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 
 use crate::application::Application;
+use crate::jvm::java;
 use crate::program::RARELY;
 use crate::runner::{Runner, build_go, in_parallel, with_installed};
 use crate::step::Timing;
 use crate::step::Worker::{A, B};
 
 fn in_each_language(example: &str, test: impl Fn(&mut Application, Runner) -> Result<()> + Sync) -> Result<()> {
-    with_installed(&[Runner::Threads, Runner::Node, Runner::Go], |runners| {
+    with_installed(&[Runner::Threads, Runner::Node, Runner::Go, Runner::Java], |runners| {
         in_parallel(runners, |&runner| {
             Application::test(example, Timing::Long, |application| test(application, runner)).context(runner)
         })
@@ -24,6 +25,7 @@ fn command(runner: Runner, example: &str) -> Result<Command> {
     let extension = match runner {
         Runner::Threads | Runner::Asyncio => "py",
         Runner::Node => "mjs",
+        Runner::Java => return java(&(example[..1].to_uppercase() + &example[1..]), None),
         Runner::Go => return build_go("examples", &format!("{example}/{example}.go")).map(Command::new),
     };
     let mut command = runner.command();

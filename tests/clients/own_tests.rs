@@ -1,11 +1,13 @@
 //! The tests that each package has in its own language.
 
-use std::env;
 use std::process::Command;
+use std::{env, fs};
 
 use anyhow::{Result, ensure};
 use support::skip;
+use tempfile::TempDir;
 
+use crate::jvm::{STARTS_FAST, tools};
 use crate::recipes::{NO_LIBRARIES, has_libraries, python};
 use crate::runner::{GO_FLAGS, Runner, in_repository, run, with_installed, with_python_package};
 
@@ -64,4 +66,25 @@ fn the_tests_of_the_go_package_pass() -> Result<()> {
     // `make lint` runs vet. The timeout comes before nextest's, so that a test that hangs is named.
     let arguments = [&["test", "-count=1", "-vet=off", "-timeout=5m"][..], &GO_FLAGS, &["./..."]].concat();
     pass(Runner::Go, "clients/go", &arguments, "clients/go\t[no test")
+}
+
+/// The versions take turns, because two Mavens can damage each other's downloads.
+#[test]
+fn the_tests_of_the_jvm_library_pass_with_the_oldest_and_the_newest_spring_boot() -> Result<()> {
+    with_installed(&[Runner::Java], |_| {
+        // Maven writes into its project.
+        let copy = TempDir::new()?;
+        run(Command::new("cp")
+            .args(["-r", "pom.xml", "src"])
+            .arg(copy.path())
+            .current_dir(in_repository("clients/jvm")))?;
+        let maven = |arguments: &[&str]| {
+            let (mut maven, options) = (Runner::Java.command(), STARTS_FAST.join(" "));
+            run(maven.args(arguments).arg(format!("-DargLine={options}")).current_dir(&copy)).map(drop)
+        };
+        maven(&["test"])?;
+        let newest = fs::read_to_string(tools()?.join("newest-spring-boot"))?;
+        // This goal does not compile again, so the same classes run with both versions.
+        maven(&["surefire:test", &format!("-Dspring-boot.version={}", newest.trim())])
+    })
 }

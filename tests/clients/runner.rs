@@ -12,6 +12,7 @@ use strum::Display;
 use support::skip;
 
 use crate::REPOSITORY;
+use crate::step::{Kind, Step};
 
 /// The flags of tests/application, so that Go's cache has the standard library only once.
 pub const GO_FLAGS: [&str; 2] = ["-trimpath", "-gcflags=all=-N -l -dwarf=false"];
@@ -34,25 +35,34 @@ pub enum Runner {
     #[strum(to_string = "Node.js")]
     Node,
     Go,
+    Java,
 }
 
 impl Runner {
-    pub const ALL: [Self; 4] = [Self::Threads, Self::Asyncio, Self::Node, Self::Go];
+    pub const ALL: [Self; 5] = [Self::Threads, Self::Asyncio, Self::Node, Self::Go, Self::Java];
 
     pub fn is_installed(self) -> bool {
         match self {
             Self::Threads | Self::Asyncio => PYTHON.is_some(),
             Self::Node => run(self.command().arg("--version")).is_ok(),
             Self::Go => *HAS_GO,
+            Self::Java => env::var_os("BELLWETHER_JVM").is_some(),
         }
     }
 
-    /// The interpreter, or Go's tool.
+    /// The JVM library has no named locks, shards or Unix sockets, and is in no release.
+    pub fn plays(self, kind: Kind, steps: &[Step]) -> bool {
+        let is_missing = |step: &Step| matches!(step, Step::UnixSocket(true) | Step::OldPackage | Step::PackageOf04);
+        self != Self::Java || matches!(kind, Kind::Leadership | Kind::Once) && !steps.iter().any(is_missing)
+    }
+
+    /// The interpreter, or the build tool.
     pub fn command(self) -> Command {
         let mut command = Command::new(match self {
             Self::Threads | Self::Asyncio => PYTHON.as_deref().unwrap_or("python3"),
             Self::Node => "node",
             Self::Go => "go",
+            Self::Java => "mvn",
         });
         match self {
             // Without `site`, Python starts faster and has only its standard library. It compiles each module once,
@@ -63,6 +73,7 @@ impl Runner {
             // Node.js would read these certificates at its start, which doubles the time for that.
             Self::Node => command.env_remove("NODE_EXTRA_CA_CERTS"),
             Self::Go => command.env("CGO_ENABLED", "0"),
+            Self::Java => command.arg("--batch-mode"),
         };
         command
     }
@@ -84,24 +95,32 @@ pub fn run(command: &mut Command) -> Result<String> {
     Ok(format!("{stdout}{stderr}"))
 }
 
-/// Builds a file or package of a folder. A relative one is in the repository. The tests of one run of nextest share the
-/// program, because even a build that has nothing to do takes longer than an actor.
+/// Builds a file or package of a folder. A relative one is in the repository.
 pub fn build_go(folder: impl AsRef<Path>, what: &str) -> Result<PathBuf> {
     let folder = Path::new(REPOSITORY).join(folder);
     let name = folder.strip_prefix(REPOSITORY).or_else(|_| folder.strip_prefix("/"))?;
+    built_once(&name.join(what), |program| {
+        let mut go = Runner::Go.command();
+        go.arg("build").args(GO_FLAGS).args(["-buildvcs=false", "-o"]).arg(program).arg(what);
+        run(go.current_dir(&folder)).map(drop)
+    })
+}
+
+/// Returns the path that `build` has filled. The tests of one run of nextest share it, because even a build that has
+/// nothing to do takes longer than an actor.
+pub fn built_once(name: &Path, build: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
     // `create_dir_all` fails for a path that ends in `/.`.
-    let built: PathBuf = Path::new(BUILT).join(name).join(what).components().collect();
+    let built: PathBuf = Path::new(BUILT).join(name).components().collect();
     fs::create_dir_all(&built)?;
     let (program, note) = (built.join("program"), built.join("built-for"));
     let mut lock = File::options().read(true).append(true).create(true).open(&note)?;
     lock.lock()?;
-    let (this_run, mut built_for) = (env::var("NEXTEST_RUN_ID").ok(), String::new());
+    let (this_run, mut built_for) =
+        (env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string()), String::new());
     lock.read_to_string(&mut built_for)?;
-    if this_run != Some(built_for) {
-        let mut go = Runner::Go.command();
-        go.arg("build").args(GO_FLAGS).args(["-buildvcs=false", "-o"]).arg(&program).arg(what);
-        run(go.current_dir(&folder))?;
-        fs::write(note, this_run.unwrap_or_default())?;
+    if this_run != built_for {
+        build(&program)?;
+        fs::write(note, this_run)?;
     }
     Ok(program)
 }

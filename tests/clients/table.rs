@@ -1,4 +1,4 @@
-//! The scenarios. Every runner plays every row, for each kind that the row names. [`Step`] explains the words.
+//! The scenarios. Every runner plays each row, for each kind that its library has. [`Step`] explains the words.
 //! After each trial, [`crate::audit`] checks that no two holds of one right were valid at once.
 //!
 //! Each scenario is played with today's sidecar and packages, and then with the packages' doubles ([`crate::double`]).

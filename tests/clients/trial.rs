@@ -66,7 +66,8 @@ pub fn play(scenario: &str, rows: &[Row], version: Version) -> Result<()> {
     let server = needs(Step::InEtcd).then(|| block_on(EtcdServer::start_with(EtcdOptions::fast()))).transpose()?;
     let etcd = server.as_ref().map(|server| server.client_address(0).parse()).transpose()?;
     with_installed(&Runner::ALL, |runners| {
-        let trials: Vec<_> = cases.iter().flat_map(|case| runners.iter().map(move |&it| (case, it))).collect();
+        let mut trials: Vec<_> = cases.iter().flat_map(|case| runners.iter().map(move |&it| (case, it))).collect();
+        trials.retain(|((kind, _, steps), runner)| runner.plays(*kind, steps));
         in_parallel(&trials, |&((kind, timing, steps), runner)| {
             let trial = || Trial::new(runner, *kind, *timing, etcd)?.judge(steps);
             until_judged_blocking(trial).with_context(|| format!("{runner}, {kind}, {scenario}, {steps:?}"))

@@ -14,12 +14,12 @@ use tempfile::TempDir;
 use crate::wheel::{Environment, PYTHON, wheel};
 use crate::{VERSION, files_below, path_of, run, unpacked_archive};
 
-const LICENCE: &str = include_str!("../../LICENSE");
+pub const LICENCE: &str = include_str!("../../LICENSE");
 
 /// What the examples print under a lock, as the leader, and in a scheduled job.
 const LOCKED: &str = "importing in term";
-const LEADING: &str = "one piece of work";
-const SCHEDULED: &str = "the report runs here";
+pub const LEADING: &str = "one piece of work";
+pub const SCHEDULED: &str = "the report runs here";
 
 const GO_MODULE: &str = "bellwether.dev/clients/go";
 /// The Go example has only statements. This is the application around them.
@@ -39,20 +39,20 @@ func main() {
 }
 "#;
 
-fn command(folder: &Path, program: impl AsRef<Path>, arguments: &[&str]) -> Command {
+pub fn command(folder: &Path, program: impl AsRef<Path>, arguments: &[&str]) -> Command {
     let mut command = Command::new(program.as_ref());
     command.current_dir(folder).args(arguments);
     command
 }
 
-fn first_example(readme: &Path, language: &str) -> Result<String> {
+pub fn first_example(readme: &Path, language: &str) -> Result<String> {
     let text = fs::read_to_string(readme)?;
     let block = text.split_once(&format!("```{language}\n")).and_then(|(_, rest)| rest.split_once("```"));
     Ok(block.with_context(|| format!("{} has no example", readme.display()))?.0.to_owned())
 }
 
 /// Runs the example beside a new sidecar, until it has printed all these texts.
-fn prints(mut example: Command, program: &Path, texts: &[&str]) -> Result<()> {
+pub fn prints(mut example: Command, program: &Path, texts: &[&str]) -> Result<()> {
     let (store, folder) = (LockStore::file()?, TempDir::new()?);
     let sidecar = Sidecar::start(&store.sidecar(program, "one"))?;
     let output = folder.path().join("output");

@@ -4,6 +4,7 @@
 //! `BELLWETHER_RELEASE` names the folder with the files. scripts/test.sh sets it.
 
 mod clients;
+mod jvm;
 mod publish;
 mod wheel;
 
