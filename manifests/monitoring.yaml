@@ -258,9 +258,9 @@ spec:
             max by (namespace, election, job_name) (
               max_over_time(bellwether_job_last_run_timestamp_seconds{namespace="NAMESPACE",election="WORKLOAD"}[1d])
             )
-          ) + 1.5 * max by (namespace, election, job_name) (
+          ) + clamp_min(1.5 * max by (namespace, election, job_name) (
             max_over_time(bellwether_job_interval_seconds{namespace="NAMESPACE",election="WORKLOAD"}[1d])
-          )
+          ), 180)
           or
           max by (namespace, election, job_name) (last_over_time(bellwether:job_late_at:seconds{namespace="NAMESPACE",election="WORKLOAD"}[1d])) > time() - 24 * 3600
         record: bellwether:job_late_at:seconds

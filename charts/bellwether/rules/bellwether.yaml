@@ -250,6 +250,7 @@ groups:
       # A new pod knows a job only after the next request for it. Until then the samples of the old pods count for a day. After that, the
       # rule keeps its own result until the job has been late for a day: a range as long as the job's interval would be slow to read.
       # If the end of runs is not reported, there is no last success, so the last run counts instead.
+      # A sample can be older than the interval of a frequent job, so every job gets three minutes.
       - record: bellwether:job_late_at:seconds
         expr: |
           (
@@ -260,9 +261,9 @@ groups:
             max by (namespace, election, job_name) (
               max_over_time(bellwether_job_last_run_timestamp_seconds{election!=""}[1d])
             )
-          ) + 1.5 * max by (namespace, election, job_name) (
+          ) + clamp_min(1.5 * max by (namespace, election, job_name) (
             max_over_time(bellwether_job_interval_seconds{election!=""}[1d])
-          )
+          ), 180)
           or
           max by (namespace, election, job_name) (last_over_time(bellwether:job_late_at:seconds{election!=""}[1d])) > time() - 24 * 3600
 

@@ -34,3 +34,13 @@ tests:
         values: 3600x179
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS[4h])', eval_time: 4h, exp_samples: []}
+
+  - name: a job with an interval of ten seconds is not late because its samples are half a minute old
+    interval: 1m
+    input_series:
+      - series: bellwether_job_last_success_timestamp_seconds{namespace="shop",election="web",pod="web-0",job_name="report"}
+        values: _ 30+60x30
+      - series: bellwether_job_interval_seconds{namespace="shop",election="web",pod="web-0",job_name="report"}
+        values: _ 10x30
+    alert_rule_test:
+      - {alertname: BellwetherJobLate, eval_time: 30m, exp_alerts: []}
