@@ -22,10 +22,10 @@
   </properties>
 
   <dependencies>
-    <!-- The library uses Spring Boot and SLF4J only if the application has them. -->
+    <!-- The library uses Spring Boot, its transactions and SLF4J only if the application has them. -->
     <dependency>
       <groupId>org.springframework.boot</groupId>
-      <artifactId>spring-boot-starter</artifactId>
+      <artifactId>spring-boot-starter-jdbc</artifactId>
       <version>${spring-boot.version}</version>
       <scope>provided</scope>
       <optional>true</optional>
@@ -33,12 +33,6 @@
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter-test</artifactId>
-      <version>${spring-boot.version}</version>
-      <scope>test</scope>
-    </dependency>
-    <dependency>
-      <groupId>org.springframework.boot</groupId>
-      <artifactId>spring-boot-starter-jdbc</artifactId>
       <version>${spring-boot.version}</version>
       <scope>test</scope>
     </dependency>

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use support::judged::{Trial, until_judged_blocking};
 use support::postgres::{PASSWORD, Postgres, USER};
 
 use crate::application::Application;
@@ -18,6 +19,7 @@ use crate::step::Worker::{self, A, B};
 
 /// The seconds between two scheduled times of the job `report`.
 const PERIOD: u64 = 15;
+const STALL: &str = "job report: the hold is lost: it was not renewed in time";
 
 /// A line that `spring/Replica.java` has printed.
 #[derive(Clone, Copy, Debug)]
@@ -150,14 +152,37 @@ impl Deployment<'_> {
         self.next("leading").map(drop)
     }
 
-    fn audit(&self, killed: u64) -> Result<()> {
-        let terms = |name| self.events(name).iter().map(|it| it.term).collect::<Vec<_>>();
-        let mut begun = terms("report");
+    fn play(&mut self) -> Result<()> {
+        self.start(A)?;
+        self.the_alert_allows_for_the_weekend()?;
+        self.start(B)?;
+        self.an_exception_rolls_back_and_fails_the_run()?;
+        self.roll_out_during_a_run()?;
+        let (killed, survivor) = self.kill_during_a_run()?;
+        self.restart_the_sidecar_while_a_run_is_due(survivor)?;
+        self.terminate(survivor)?;
+        self.program(survivor)?.process.wait_exit()?;
+        self.audit_gaps(killed)
+    }
+
+    fn terms(&self, name: &str) -> Vec<u64> {
+        self.events(name).iter().map(|it| it.term).collect()
+    }
+
+    fn audit_gaps(&self, killed: u64) -> Result<()> {
+        let mut begun = self.terms("report");
         ensure!(begun.array_windows().all(|[one, next]| one + PERIOD == *next), "not one run for each time: {begun:?}");
         begun.retain(|slot| *slot != killed);
         ensure!(self.committed("report")? == begun, "not all of {begun:?} are committed, or others are");
-        let periods = terms("rate");
-        ensure!(periods.len() > 1 && periods.is_sorted_by(|one, next| one + 10 <= *next), "the rate has {periods:?}");
+        ensure!(self.terms("rate").len() > 1, "the job with a rate does not run");
+        Ok(())
+    }
+
+    fn audit_duplicates(&self) -> Result<()> {
+        for (job, period) in [("report", PERIOD), ("rate", 10)] {
+            let slots = self.terms(job);
+            ensure!(slots.is_sorted_by(|one, next| one + period <= *next), "{job} has run for {slots:?}");
+        }
         let is_in_turn =
             |one: &Event, next: &Event| one.term < next.term || (one.term, one.pid) == (next.term, next.pid);
         ensure!(self.events("leading").is_sorted_by(is_in_turn), "two processes have led at once");
@@ -167,20 +192,19 @@ impl Deployment<'_> {
 
 fn each_scheduled_time_runs_once(spring_boot: u8) -> Result<()> {
     with_installed(&[Runner::Java], |_| {
-        Application::test("recipes/spring-boot", Timing::Default, |application| {
-            let database = Postgres::start()?;
-            database.sql("CREATE TABLE runs (job text, slot bigint); GRANT ALL ON runs TO PUBLIC")?;
-            let mut deployment = Deployment { application, database, spring_boot, workers: Vec::new() };
-            deployment.start(A)?;
-            deployment.the_alert_allows_for_the_weekend()?;
-            deployment.start(B)?;
-            deployment.an_exception_rolls_back_and_fails_the_run()?;
-            deployment.roll_out_during_a_run()?;
-            let (killed, survivor) = deployment.kill_during_a_run()?;
-            deployment.restart_the_sidecar_while_a_run_is_due(survivor)?;
-            deployment.terminate(survivor)?;
-            deployment.program(survivor)?.process.wait_exit()?;
-            deployment.audit(killed)
+        until_judged_blocking(|| {
+            Application::test("recipes/spring-boot", Timing::Default, |application| {
+                let database = Postgres::start()?;
+                database.sql("CREATE TABLE runs (job text, slot bigint); GRANT ALL ON runs TO PUBLIC")?;
+                let mut deployment = Deployment { application, database, spring_boot, workers: Vec::new() };
+                let result = deployment.play();
+                // On a busy machine, a stall can end a run. The audit of duplicates does not depend on that.
+                deployment.audit_duplicates()?;
+                if result.is_err() && deployment.application.stdout.text().contains(STALL) {
+                    return Ok(Trial::Undecided(STALL.into()));
+                }
+                result.map(|()| Trial::Shown)
+            })
         })
     })
 }

@@ -36,8 +36,8 @@ final class Endpoint {
         var address = ADDRESS.matcher(api.strip());
         if (!address.matches() || Integer.parseInt(address.group(2)) > 0xffff) {
             // The message leaves the value out, because a URL can contain a password.
-            throw new Setting("the sidecar's address (BELLWETHER_API) is not valid; write it like " + DEFAULT
-                    + ", because this library supports neither TLS nor Unix sockets");
+            throw new Setting("the sidecar's address (BELLWETHER_API or bellwether.api) is not valid; write it like "
+                    + DEFAULT + ", because this library supports neither TLS nor Unix sockets");
         }
         host = address.group(1);
         port = Integer.parseInt(address.group(2));

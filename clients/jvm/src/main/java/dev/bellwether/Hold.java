@@ -157,7 +157,9 @@ public final class Hold {
             if (lostAt().hasPassed()) {
                 lose(
                         state == State.VALID
-                                ? "it was not renewed in time; the sidecar or its store was away, or the JVM was paused"
+                                ? "it was not renewed in time; the sidecar or its store was away, or the JVM was"
+                                        + " paused; to survive that, raise a job's ttl, or for leadership the sidecar's"
+                                        + " --answer-validity"
                                 : "the sidecar no longer waits for the work");
             }
             return state;

@@ -27,13 +27,13 @@ public final class Job {
     }
 
     final String name;
-    /** The parameters that tell the sidecar which scheduled time a call belongs to. */
-    final Map<String, String> times;
+    /** The parameters that tell the sidecar which code and which scheduled time a call belongs to. */
+    final Map<String, String> parameters;
 
     final Duration ttl;
     final Repeats repeats;
 
-    private Job(String name, Map<String, String> times, Duration ttl, Repeats repeats) {
+    private Job(String name, Map<String, String> parameters, Duration ttl, Repeats repeats) {
         require(
                 NAME.matcher(name).matches(),
                 name,
@@ -43,7 +43,7 @@ public final class Job {
                 name,
                 "the ttl is out of range; use 2 s to 1 h");
         this.name = name;
-        this.times = times;
+        this.parameters = parameters;
         this.ttl = ttl;
         this.repeats = repeats;
     }
@@ -57,7 +57,11 @@ public final class Job {
                 schedule.strip().matches("@\\w+|\\S+(\\s+\\S+){4}"),
                 name,
                 "the schedule is not valid; use five fields without seconds, such as \"0 2 * * *\"");
-        return new Job(name, Map.of("schedule", schedule, "timezone", timezone), TTL_DEFAULT, Repeats.NONE);
+        return new Job(
+                name,
+                Map.of("schedule", schedule, "timezone", timezone, "command_hash", hashOfCaller()),
+                TTL_DEFAULT,
+                Repeats.NONE);
     }
 
     /** Describes a job by its usual interval. A call is a new run if half of the interval has passed since the last. */
@@ -66,7 +70,11 @@ public final class Job {
                 interval.compareTo(INTERVAL_MIN) >= 0 && interval.compareTo(INTERVAL_MAX) <= 0,
                 name,
                 "the interval is out of range; use 10 s to 366 days");
-        return new Job(name, Map.of("every", interval.toMillis() + "ms"), TTL_DEFAULT, Repeats.NONE);
+        return new Job(
+                name,
+                Map.of("every", interval.toMillis() + "ms", "command_hash", hashOfCaller()),
+                TTL_DEFAULT,
+                Repeats.NONE);
     }
 
     /** Describes one run by its scheduled time and those before and after it, for a scheduler that computes them. */
@@ -86,21 +94,30 @@ public final class Job {
 
     /** Sets how long a run lasts without a renewal, by default 30 seconds. The work itself may take longer. */
     public Job withTtl(Duration ttl) {
-        return new Job(name, times, ttl, repeats);
+        return new Job(name, parameters, ttl, repeats);
     }
 
     /** Lets a call repeat a run that has failed, for a scheduler that retries. */
     public Job retryFailed() {
-        return new Job(name, times, ttl, Repeats.FAILED);
+        return new Job(name, parameters, ttl, Repeats.FAILED);
     }
 
     /** Repeats the last run, however it has ended. Use it for one call on one replica, never in a scheduler. */
     public Job again() {
-        return new Job(name, times, ttl, Repeats.ANY);
+        return new Job(name, parameters, ttl, Repeats.ANY);
+    }
+
+    /** With this, the sidecar warns if two places in the code describe a job with the same name. */
+    private static String hashOfCaller() {
+        var caller = StackWalker.getInstance()
+                .walk(frames -> frames.dropWhile(it -> it.getClassName().equals(Job.class.getName()))
+                        .findFirst())
+                .orElseThrow();
+        return "%02x".formatted((caller.getClassName().hashCode() + caller.getLineNumber()) & 0xff);
     }
 
     private Job with(String parameter, Instant time) {
-        var more = new HashMap<>(times);
+        var more = new HashMap<>(parameters);
         more.put(parameter, time.toString());
         return new Job(name, more, ttl, repeats);
     }

@@ -26,7 +26,7 @@ final class JobClaim extends Claim {
     private final Job job;
     private final Map<String, String> id =
             new HashMap<>(Map.of("run", UUID.randomUUID().toString()));
-    private final Map<String, String> times;
+    private final Map<String, String> parameters;
     /** The last text of each field that was logged. Renewals repeat them. */
     private final Map<String, String> logged = new HashMap<>();
 
@@ -36,10 +36,10 @@ final class JobClaim extends Claim {
         super(requests.log);
         this.requests = requests;
         this.job = job;
-        times = new HashMap<>(job.times);
+        parameters = new HashMap<>(job.parameters);
         // With a fixed time, a retry cannot become the next run. Only the sidecar knows the last run of an interval.
-        if (job.repeats != Job.Repeats.ANY || times.containsKey("schedule")) {
-            times.putIfAbsent(
+        if (job.repeats != Job.Repeats.ANY || parameters.containsKey("schedule")) {
+            parameters.putIfAbsent(
                     "slot", Instant.now().truncatedTo(ChronoUnit.SECONDS).toString());
         }
     }
@@ -59,7 +59,7 @@ final class JobClaim extends Claim {
             return Optional.empty();
         }
         id.putIfAbsent("by", response.text("by"));
-        times.putIfAbsent("slot", response.text("slot"));
+        parameters.putIfAbsent("slot", response.text("slot"));
         if (!grant.isUsable()) {
             throw new IOException("the response came too late for the job's ttl");
         }
@@ -104,7 +104,7 @@ final class JobClaim extends Claim {
     }
 
     private Response post() throws IOException, InterruptedException {
-        var query = new HashMap<>(times);
+        var query = new HashMap<>(parameters);
         query.putAll(id);
         query.put("ttl", job.ttl.toMillis() + "ms");
         if (grant == null && job.repeats != Job.Repeats.NONE) {

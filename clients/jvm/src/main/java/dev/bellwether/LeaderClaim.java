@@ -31,7 +31,9 @@ final class LeaderClaim extends Claim {
     private String seen;
 
     private Grant grant;
+    /** Null while this process waits to lead. */
     private Deadline healthyAt;
+
     private int shortHolds;
     private volatile boolean isPlannedStop;
 
@@ -46,6 +48,7 @@ final class LeaderClaim extends Claim {
         owner = UUID.randomUUID().toString();
         seen = "";
         isPlannedStop = false;
+        healthyAt = null;
         Optional<Hold> hold;
         do {
             hold = requests.retry(Deadline.after(ChronoUnit.FOREVER.getDuration()), RETRY_PAUSE, this::tryAcquire);
@@ -137,7 +140,9 @@ final class LeaderClaim extends Claim {
         } catch (IOException | Setting failure) {
             log.debug("the release has failed, so the last response has to expire: " + failure);
         }
-        log.info("this process does not lead now");
+        if (healthyAt != null) {
+            log.info("this process has stopped leading");
+        }
     }
 
     @Override

@@ -22,9 +22,14 @@ final class Requests {
 
     /** The parameters that older sidecars refuse, and what is missing without them. */
     private static final Map<String, String> NEWER_PARAMETERS = Map.of(
-            "outcome", "no other replica takes over when the leader's work fails",
-            "stop_within", "a planned stop does not wait for the leader's work",
-            "retry_failed", "a failed run is not repeated");
+            "outcome",
+            "no other replica takes over when the leader's work fails",
+            "stop_within",
+            "a planned stop does not wait for the leader's work",
+            "command_hash",
+            "it cannot warn if two jobs share a name",
+            "retry_failed",
+            "a failed run is not repeated");
 
     private static final Set<String> REPORTED_PARAMETERS = ConcurrentHashMap.newKeySet();
 

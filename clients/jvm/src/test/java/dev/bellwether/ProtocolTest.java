@@ -104,4 +104,18 @@ class ProtocolTest {
             assertThat(server.requestsWith("DELETE").get(0)).doesNotContain("outcome");
         }
     }
+
+    @Test
+    void twoJobsWithOneNameHaveDifferentHashes() throws Exception {
+        try (var server = new ScriptedSidecar(request -> http(409, "{'yours':false}"))) {
+            for (int round = 0; round < 2; round++) {
+                server.client().once(Job.cron("report", "@daily", "UTC"), NEVER);
+                server.client().once(Job.cron("report", "@daily", "UTC"), NEVER);
+            }
+            assertThat(server.requests.stream()
+                            .map(it -> parameter(it, "command_hash"))
+                            .distinct())
+                    .hasSize(2);
+        }
+    }
 }

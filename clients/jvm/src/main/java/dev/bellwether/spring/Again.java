@@ -18,7 +18,8 @@ public final class Again {
         try {
             call.run();
             if (IS_REQUESTED.get()) {
-                throw new IllegalStateException("the call has bypassed @Once; call the method from another bean");
+                throw new IllegalStateException(
+                        "the call has reached no @Once method; call one of another bean, and not of a mock");
             }
         } finally {
             IS_REQUESTED.remove();

@@ -7,12 +7,14 @@ import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.beans.factory.config.ConfigurableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.boot.convert.DurationUnit;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Role;
 
 /** Turns {@link Once} and {@link LeaderOnly} on, and provides a {@link Sidecar} unless the application has its own. */
@@ -48,5 +50,14 @@ public final class BellwetherAutoConfiguration {
     @Bean
     static GuardPostProcessor bellwetherPostProcessor(Guards guards, ConfigurableBeanFactory beans) {
         return new GuardPostProcessor(guards, beans);
+    }
+
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(name = "org.springframework.transaction.TransactionExecutionListener")
+    static class Transactions {
+        @Bean
+        GuardedCall.Listener bellwetherTransactionListener() {
+            return new GuardedCall.Listener();
+        }
     }
 }

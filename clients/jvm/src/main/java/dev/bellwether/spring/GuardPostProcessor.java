@@ -77,7 +77,7 @@ final class GuardPostProcessor implements MergedBeanDefinitionPostProcessor, Pri
             try {
                 checkSignature(type, method);
                 proxy.addAdvisor(0, advisor(method, guardOf(method, place)));
-                proxy.addAdvisor(advisor(method, Guards::failOnLoss));
+                proxy.addAdvisor(advisor(method, GuardedCall::aroundMethod));
             } catch (IllegalArgumentException | Setting mistake) {
                 throw new IllegalStateException("Bellwether cannot guard " + place + ": " + mistake.getMessage());
             }
@@ -111,6 +111,9 @@ final class GuardPostProcessor implements MergedBeanDefinitionPostProcessor, Pri
                 !AnnotatedElementUtils.hasAnnotation(method, Async.class)
                         && !AnnotatedElementUtils.hasAnnotation(type, Async.class),
                 "its work would outlast the guard; remove @Async, and raise spring.task.scheduling.pool.size instead");
+        Assert.isTrue(
+                !AnnotatedElementUtils.isAnnotated(method, "jakarta.annotation.PostConstruct"),
+                "@PostConstruct calls it without the guard; use @EventListener(ApplicationReadyEvent.class) instead");
     }
 
     private MethodInterceptor guardOf(Method method, String place) {

@@ -3,10 +3,10 @@ package dev.bellwether.spring;
 import dev.bellwether.BellwetherException;
 import dev.bellwether.Campaign;
 import dev.bellwether.FakeSidecar;
-import dev.bellwether.Hold;
 import dev.bellwether.Job;
 import dev.bellwether.Sidecar;
 import dev.bellwether.Work;
+import java.lang.reflect.Method;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -14,8 +14,8 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 import org.aopalliance.intercept.MethodInterceptor;
-import org.aopalliance.intercept.MethodInvocation;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.context.SmartLifecycle;
@@ -24,7 +24,6 @@ import org.springframework.scheduling.annotation.SchedulingConfigurer;
 import org.springframework.scheduling.config.ScheduledTaskRegistrar;
 import org.springframework.scheduling.support.ScheduledMethodRunnable;
 import org.springframework.util.Assert;
-import org.springframework.util.ReflectionUtils;
 
 /** Runs the annotated methods of one application, and makes its shutdown wait for them. */
 final class Guards implements SmartLifecycle, SchedulingConfigurer {
@@ -55,8 +54,12 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
         hasLeaderWork |= isEnabled;
         return call -> {
             var current = campaign();
-            if (current != null) {
-                current.runIfLeader(workOf(call));
+            if (current == null) {
+                LOG.warn(call.getMethod().getName()
+                        + " is skipped, because this process schedules no @LeaderOnly method at present, and"
+                        + " so does not lead");
+            } else {
+                current.runIfLeader(hold -> GuardedCall.aroundInterceptors(call, hold));
             }
             return null;
         };
@@ -69,41 +72,32 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
             Assert.state(
                     isEnabled || sidecar.get() instanceof FakeSidecar,
                     job + " has no scheduled time, because its schedule is disabled; enable it to call the method");
+            Work work = hold -> Assert.state(
+                    GuardedCall.aroundInterceptors(call, hold),
+                    job + " has not run, because another interceptor, such as ShedLock's, has skipped the method");
             if (Again.takeRequest()) {
-                sidecar.get().once(job.again(), workOf(call));
-            } else if (isCalledByScheduler()) {
-                runScheduled(job, workOf(call), task -> schedule(task, scheduler));
-            } else if (!sidecar.get().once(job, workOf(call))) {
-                LOG.info(job + ": the call is skipped, because another call has this run; Again.run repeats a run");
+                sidecar.get().once(job.again(), work);
+            } else if (isCalledByScheduler(call.getMethod())) {
+                runScheduled(job, work, task -> schedule(task, scheduler));
+            } else if (!sidecar.get().once(job, work)) {
+                LOG.info(job + ": the call is skipped, because this scheduled time has had its run, or a run is going");
             }
             return null;
         };
     }
 
-    /**
-     * Throws a loss inside the transaction. Spring would commit after an {@link InterruptedException}, and after a
-     * method that has not noticed the loss.
-     */
-    static Object failOnLoss(MethodInvocation call) throws Exception {
-        Hold.current().run(workOf(call));
-        return null;
-    }
-
-    private static Work workOf(MethodInvocation call) {
-        return hold -> {
-            try {
-                call.proceed();
-            } catch (Throwable failure) {
-                ReflectionUtils.rethrowException(failure);
-            }
-        };
-    }
-
     /** Any other caller expects that the work is done when the method returns, so its call is never deferred. */
-    private static boolean isCalledByScheduler() {
-        String scheduler = ScheduledMethodRunnable.class.getName();
-        return StackWalker.getInstance()
-                .walk(frames -> frames.anyMatch(it -> it.getClassName().equals(scheduler)));
+    private static boolean isCalledByScheduler(Method method) {
+        var frames = StackWalker.getInstance(StackWalker.Option.RETAIN_CLASS_REFERENCE)
+                .walk(Stream::toList);
+        int scheduler = frames.stream()
+                .map(StackWalker.StackFrame::getDeclaringClass)
+                .toList()
+                .indexOf(ScheduledMethodRunnable.class);
+        return scheduler > 0
+                && frames.get(scheduler - 1).getMethodName().equals(method.getName())
+                && method.getDeclaringClass()
+                        .isAssignableFrom(frames.get(scheduler - 1).getDeclaringClass());
     }
 
     private void runScheduled(Job job, Work method, Executor scheduler) throws InterruptedException {
@@ -131,23 +125,19 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
     }
 
     private void schedule(Runnable task, String qualifier) {
-        try {
-            registrar.getScheduler().schedule(new QualifiedTask(task, qualifier), Instant.now());
-        } catch (RuntimeException shutDown) {
-            // No other replica can get a run that was granted here.
-            task.run();
-        }
+        registrar.getScheduler().schedule(new QualifiedTask(task, qualifier), Instant.now());
     }
 
-    /** Returns null if the application has not started, or has stopped. */
+    /** Returns null if this process schedules nothing for the leader. If it led, no process would do that work. */
     private synchronized Campaign campaign() {
-        if (isRunning && campaign == null) {
+        boolean mayLead = registrar != null && hasLeaderWork || sidecar.get() instanceof FakeSidecar;
+        if (isRunning && mayLead && campaign == null) {
             campaign = sidecar.get().campaign(stopWithin.get());
         }
         return campaign;
     }
 
-    /** Spring calls this only if scheduling is enabled. A process that schedules nothing must not take the leadership. */
+    /** Spring calls this only if scheduling is enabled. */
     @Override
     public synchronized void configureTasks(ScheduledTaskRegistrar tasks) {
         registrar = tasks;
@@ -207,7 +197,9 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
 
     private static void drain(Campaign last, List<ScheduledRun> open, Runnable callback) {
         long lastDecision = System.nanoTime() + LAST_DECISION_WAIT.toNanos();
-        open.forEach(run -> LOG.info(run + ": the shutdown waits for this run"));
+        open.stream()
+                .filter(run -> !run.isDeferred())
+                .forEach(run -> LOG.info(run + ": the shutdown waits for this run"));
         try {
             if (last != null) {
                 last.close();

@@ -4,6 +4,7 @@ import dev.bellwether.Job;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
+import java.util.stream.Stream;
 import org.springframework.format.annotation.DurationFormat;
 import org.springframework.format.datetime.standard.DurationFormatterUtils;
 import org.springframework.scheduling.annotation.Scheduled;
@@ -79,16 +80,16 @@ sealed interface Schedule {
         static Cron of(String text, ZoneId zone) {
             var cron = new Cron(CronExpression.parse(text), zone);
             boolean runsEveryMinute = text.strip().matches("\\S+( +([*?]|\\*/1|0/1)){5}");
-            var time = cron.after(Instant.now());
-            for (int i = 0; i < GAPS_TO_CHECK; i++) {
-                var gap = Duration.between(time, cron.after(time));
-                checkGap(gap);
-                Assert.isTrue(
-                        gap.toMinutes() > 0 || runsEveryMinute,
-                        "it runs several times a minute but not all the time, so each pause would count as a delay;"
-                                + " run it at most once a minute, or replace @Once with @LeaderOnly");
-                time = time.plus(gap);
-            }
+            var times = Stream.iterate(cron.after(Instant.now()), cron::after).limit(GAPS_TO_CHECK);
+            var gaps = times.map(time -> Duration.between(time, cron.after(time)))
+                    .distinct()
+                    .sorted()
+                    .toList();
+            checkGap(gaps.get(0));
+            Assert.isTrue(
+                    gaps.get(0).toMinutes() > 0 || runsEveryMinute && gaps.size() == 1,
+                    "it runs several times a minute with uneven gaps, so the longer gaps would count as delays; "
+                            + "make the gaps equal or at least a minute long, or replace @Once with @LeaderOnly");
             return cron;
         }
 

@@ -10,6 +10,8 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
 import org.springframework.util.ReflectionUtils;
 
 /**
@@ -17,6 +19,10 @@ import org.springframework.util.ReflectionUtils;
  * only one. If the decision is quick, the method runs in the scheduler's call. Otherwise it becomes a new task there.
  */
 final class ScheduledRun {
+    private static final Log LOG = LogFactory.getLog("dev.bellwether");
+    /** Short methods ahead in the scheduler's queue can finish, and the shortest schedule still misses no run. */
+    private static final Duration QUEUE_WAIT = Duration.ofSeconds(5);
+
     private enum State {
         /** The scheduler's thread waits for the decision. */
         AWAITED,
@@ -62,9 +68,7 @@ final class ScheduledRun {
         var result = new CompletableFuture<Void>();
         decide(() -> {
             try {
-                if (hold.run(method) && Thread.currentThread().isInterrupted()) {
-                    throw new InterruptedException();
-                }
+                hold.run(method);
                 result.complete(null);
             } catch (Exception | Error failure) {
                 result.completeExceptionally(failure);
@@ -82,7 +86,31 @@ final class ScheduledRun {
         var before = state.getAndSet(State.DECIDED);
         decision.complete(task);
         if (before == State.DEFERRED) {
-            scheduler.execute(task);
+            runLate(task);
+        }
+    }
+
+    /** No other replica can get a run that was granted here, so it also starts if the scheduler is busy or has stopped. */
+    private void runLate(Runnable task) {
+        var isOnScheduler = new CompletableFuture<Boolean>();
+        try {
+            scheduler.execute(() -> {
+                if (isOnScheduler.complete(true)) {
+                    task.run();
+                }
+            });
+        } catch (RuntimeException rejected) {
+            isOnScheduler.complete(false);
+        }
+        if (!isOnScheduler
+                .completeOnTimeout(false, QUEUE_WAIT.toMillis(), TimeUnit.MILLISECONDS)
+                .join()) {
+            LOG.warn(job + ": the scheduler is busy or has stopped, so this late call uses a thread of its own");
+            try {
+                task.run();
+            } catch (RuntimeException failure) {
+                LOG.error(job + ": the call has failed", failure);
+            }
         }
     }
 

@@ -18,10 +18,13 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
+import org.aopalliance.intercept.MethodInterceptor;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.aop.framework.Advised;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
@@ -31,6 +34,7 @@ import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
 
 class GuardsTest {
     private final FakeSidecar fake = new FakeSidecar();
@@ -113,6 +117,39 @@ class GuardsTest {
         @Scheduled(fixedRateString = "1d", initialDelayString = "1d")
         @Once("manual")
         public void run() {}
+    }
+
+    static class Delegating {
+        @Autowired
+        Work work;
+
+        @Scheduled(cron = "-")
+        @Once("delegating")
+        void run() throws Exception {
+            work.run(Hold.current());
+        }
+    }
+
+    /** It keeps the scheduler's only thread until the other job has run. */
+    record Blocking(CompletableFuture<Void> hasBegun, List<String> events) {
+        @Scheduled(initialDelay = 100)
+        void run() throws Exception {
+            hasBegun.complete(null);
+            until(() -> !events.isEmpty());
+        }
+    }
+
+    static class Calling {
+        final CompletableFuture<Void> hasReturned = new CompletableFuture<>();
+
+        @Autowired
+        Manual manual;
+
+        @Scheduled(initialDelay = 0)
+        void run() {
+            manual.run();
+            hasReturned.complete(null);
+        }
     }
 
     private static ApplicationContextRunner application(Sidecar sidecar, Class<?> bean, Work work) {
@@ -258,8 +295,85 @@ class GuardsTest {
                 context.getBean(Manual.class).run();
                 assertThat(server.requestsWith("exit_code=0")).hasSize(2);
                 assertThat(server.requestsWith("again=true")).hasSize(1);
-                assertThatThrownBy(() -> Again.run(new Manual())).hasMessageContaining("bypassed");
+                assertThatThrownBy(() -> Again.run(new Manual())).hasMessageContaining("no @Once method");
             });
+        }
+    }
+
+    @Test
+    void theInterruptOfAShutdownRollsBack() {
+        application(fake, Writer.class, hold -> {
+                    throw new InterruptedException();
+                })
+                .run(context -> {
+                    assertThatThrownBy(context.getBean(Writer.class)::report);
+                    Thread.interrupted();
+                    assertThat(context.getBean(Writer.class).rows()).isZero();
+                    assertThat(fake.runs("report")).containsExactly(RunState.LOST);
+                });
+    }
+
+    @Test
+    void aLossRollsBackATransactionThatBeginsInsideTheMethod() {
+        var service = new AtomicReference<Runnable>();
+        application(fake, Delegating.class, hold -> service.get().run())
+                .withBean(Writer.class)
+                .run(context -> {
+                    service.set(() -> context.getBean(TransactionTemplate.class).executeWithoutResult(status -> {
+                        context.getBean(JdbcClient.class)
+                                .sql("INSERT INTO runs VALUES (1)")
+                                .update();
+                        fake.takeAway();
+                    }));
+                    assertThatThrownBy(context.getBean(Delegating.class)::run).isInstanceOf(Lost.class);
+                    assertThat(context.getBean(Writer.class).rows()).isZero();
+                    service.get().run();
+                    assertThat(context.getBean(Writer.class).rows()).isOne();
+                });
+    }
+
+    @Test
+    void aMethodThatAnotherInterceptorSkipsIsNoSuccess() {
+        application(fake, Manual.class, hold -> {}).run(context -> {
+            var bean = context.getBean(Manual.class);
+            ((Advised) bean).addAdvice(1, (MethodInterceptor) call -> null);
+            assertThatThrownBy(bean::run).hasMessageContaining("ShedLock");
+            assertThat(fake.runs("manual")).containsExactly(RunState.FAILED);
+        });
+    }
+
+    @Test
+    void aLateRunStartsAlthoughTheSchedulerStaysBusy() throws Exception {
+        var blocking = new Blocking(new CompletableFuture<>(), events);
+        try (var server = new ScriptedSidecar(it -> blocking.hasBegun().isDone() ? GRANTED : AWAY)) {
+            application(server.client(), Daily.class, hold -> events.add("run"))
+                    .withBean(Blocking.class, () -> blocking)
+                    .run(context ->
+                            until(() -> !server.requestsWith("exit_code=0").isEmpty()));
+            assertThat(events).containsExactly("run");
+        }
+    }
+
+    @Test
+    void aCallFromAnotherScheduledMethodIsNeverDeferred() throws Exception {
+        var posts = new AtomicInteger();
+        try (var server =
+                new ScriptedSidecar(it -> it.startsWith("POST") && posts.incrementAndGet() < 4 ? AWAY : GRANTED)) {
+            application(server.client(), Manual.class, hold -> {})
+                    .withBean(Calling.class)
+                    .run(context -> {
+                        context.getBean(Calling.class).hasReturned.join();
+                        assertThat(server.requestsWith("exit_code=0")).hasSize(1);
+                    });
+        }
+    }
+
+    @Test
+    void aManualCallDoesNotMakeAProcessWithoutScheduledWorkTheLeader() throws Exception {
+        try (var server = new ScriptedSidecar(request -> AWAY)) {
+            application(server.client(), Writer.class, hold -> {})
+                    .run(context -> context.getBean(Writer.class).lead());
+            assertThat(server.requests).isEmpty();
         }
     }
 }

@@ -30,7 +30,7 @@ class ScheduleTest {
                 "@hourly",
                 "30 * * * * *",
                 "*/10 * * * * *",
-                "0,10,45 * * * * ?",
+                "5,25,45 * * * * ?",
                 "0 0 0 29 2 *"
             })
     void eachTimeOfSpringIsOneRunAndNoGapIsLate(String cron) {
@@ -46,8 +46,7 @@ class ScheduleTest {
                 assertThat(times.slot()).isEqualTo(slot);
                 assertThat(at(schedule, slot.minusMillis(900))).isEqualTo(times);
                 assertThat(at(schedule, slot.plus(times.every().dividedBy(2)))).isEqualTo(times);
-                // The alert waits for five more minutes.
-                assertThat(times.lateAt().plusSeconds(60)).isAfter(next);
+                assertThat(times.lateAt()).isAfter(next);
             }
         }
     }

@@ -3,6 +3,7 @@ package dev.bellwether.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import jakarta.annotation.PostConstruct;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
@@ -65,6 +66,13 @@ class StartupTest {
         void run() {}
     }
 
+    static class AtStartup {
+        @PostConstruct
+        @Scheduled(cron = "@daily")
+        @Once("a")
+        void run() {}
+    }
+
     static class Both extends Configurable {
         @Override
         @LeaderOnly
@@ -95,6 +103,7 @@ class StartupTest {
         "Asynchronous, remove @Async",
         "Future, no result",
         "Unscheduled, add @Scheduled",
+        "AtStartup, ApplicationReadyEvent",
         "Both, remove one",
         "TwoSchedules, several schedules",
         "SameName, same job name"
@@ -114,7 +123,8 @@ class StartupTest {
         "cron=0 2 * * *, 6 fields",
         "cron=0 0 0 30 2 *, never due",
         "cron=*/14 * * * * *, less than 10 seconds",
-        "cron=*/30 * 9-17 * * *, each pause",
+        "cron=*/30 * 9-17 * * *, uneven",
+        "cron=*/45 * * * * *, uneven",
         "bellwether.api=localhost, BELLWETHER_API",
         "bellwether.enabled=false, bellwether.enabled"
     })

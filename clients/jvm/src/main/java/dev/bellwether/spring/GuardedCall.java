@@ -1,0 +1,88 @@
+package dev.bellwether.spring;
+
+import dev.bellwether.Hold;
+import org.aopalliance.intercept.MethodInvocation;
+import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ReflectionUtils;
+
+/**
+ * A call of an annotated method under its hold. It keeps work that was stopped from committing. Spring would commit
+ * after an {@link InterruptedException}, and after a method that has not noticed a loss.
+ */
+final class GuardedCall {
+    private static final ThreadLocal<GuardedCall> CURRENT = new ThreadLocal<>();
+
+    private final Hold hold;
+    private boolean hasReachedMethod;
+
+    private GuardedCall(Hold hold) {
+        this.hold = hold;
+    }
+
+    /** Runs the other interceptors, such as that of the transaction, and returns whether they have called the method. */
+    static boolean aroundInterceptors(MethodInvocation call, Hold hold) throws Exception {
+        var outer = CURRENT.get();
+        var current = new GuardedCall(hold);
+        CURRENT.set(current);
+        try {
+            proceed(call);
+            return current.hasReachedMethod;
+        } finally {
+            CURRENT.set(outer);
+        }
+    }
+
+    /** The innermost interceptor, whose unchecked exceptions roll back the method's own transaction. */
+    static Object aroundMethod(MethodInvocation call) throws Exception {
+        var hold = Hold.current();
+        CURRENT.get().hasReachedMethod = true;
+        try {
+            hold.run(it -> proceed(call));
+        } catch (InterruptedException interrupt) {
+            Thread.currentThread().interrupt();
+        }
+        throwIfInterrupted();
+        return null;
+    }
+
+    private static void throwIfInterrupted() {
+        if (Thread.currentThread().isInterrupted()) {
+            throw new IllegalStateException(
+                    "the method was interrupted, so its work may be incomplete", new InterruptedException());
+        }
+    }
+
+    private static void proceed(MethodInvocation call) throws Exception {
+        try {
+            call.proceed();
+        } catch (Throwable failure) {
+            ReflectionUtils.rethrowException(failure);
+        }
+    }
+
+    /** Covers the transactions of the services that the method calls. Spring Boot adds it to its transaction manager. */
+    static final class Listener implements TransactionExecutionListener {
+        @Override
+        public void afterBegin(TransactionExecution transaction, Throwable failure) {
+            var current = CURRENT.get();
+            if (current != null && failure == null && TransactionSynchronizationManager.isSynchronizationActive()) {
+                TransactionSynchronizationManager.registerSynchronization(new Check(current.hold));
+            }
+        }
+    }
+
+    private record Check(Hold hold) implements TransactionSynchronization {
+        @Override
+        public void beforeCommit(boolean readOnly) {
+            try {
+                // Unlike isValid, this lets a leader finish its transaction in a planned stop.
+                hold.run(it -> throwIfInterrupted());
+            } catch (Exception stopped) {
+                ReflectionUtils.rethrowRuntimeException(stopped);
+            }
+        }
+    }
+}
