@@ -38,7 +38,9 @@ abstract class Claim {
     /** Returns nothing if the work is skipped. */
     abstract Optional<Hold> acquire() throws InterruptedException;
 
-    /** Renews until a refusal is final. It goes on after a loss, so that work that stops slowly still keeps others out. */
+    /**
+     * Renews until a refusal is final. It goes on after a loss, so that work that stops slowly still keeps others out.
+     */
     abstract void keep(Hold hold) throws InterruptedException;
 
     abstract void release(Outcome outcome) throws InterruptedException;

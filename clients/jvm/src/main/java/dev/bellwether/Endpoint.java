@@ -14,8 +14,8 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 /**
- * Sends HTTP requests to the sidecar. A plain channel can be interrupted, and shares no proxy, connection pool or thread
- * with the application, so the application cannot delay a renewal. With HTTP/1.0, a response is never chunked.
+ * Sends HTTP requests to the sidecar. A plain channel can be interrupted, and shares no proxy, connection pool or
+ * thread with the application, so the application cannot delay a renewal. With HTTP/1.0, a response is never chunked.
  */
 final class Endpoint {
     static final String DEFAULT = "http://127.0.0.1:4040";

@@ -94,7 +94,8 @@ public final class Hold {
     }
 
     /**
-     * Runs a part of the work on this thread. A loss interrupts it, and the hold is released only after it has returned.
+     * Runs a part of the work on this thread. A loss interrupts it, and the hold is released only after it has
+     * returned.
      *
      * @return false, without running the work, if the hold has ended
      * @throws Lost if the hold is lost before the work returns

@@ -16,22 +16,26 @@ final class GuardedCall {
     private static final ThreadLocal<GuardedCall> CURRENT = new ThreadLocal<>();
 
     private final Hold hold;
+    /** The guarded method that has called this one, or null. */
+    private final GuardedCall outer = CURRENT.get();
+
     private boolean hasReachedMethod;
 
     private GuardedCall(Hold hold) {
         this.hold = hold;
     }
 
-    /** Runs the other interceptors, such as that of the transaction, and returns whether they have called the method. */
+    /**
+     * Runs the other interceptors, such as that of the transaction, and returns whether they have called the method.
+     */
     static boolean aroundInterceptors(MethodInvocation call, Hold hold) throws Exception {
-        var outer = CURRENT.get();
         var current = new GuardedCall(hold);
         CURRENT.set(current);
         try {
             proceed(call);
             return current.hasReachedMethod;
         } finally {
-            CURRENT.set(outer);
+            CURRENT.set(current.outer);
         }
     }
 
@@ -41,17 +45,24 @@ final class GuardedCall {
         CURRENT.get().hasReachedMethod = true;
         try {
             hold.run(it -> proceed(call));
-        } catch (InterruptedException interrupt) {
-            Thread.currentThread().interrupt();
+        } catch (RuntimeException rollsBack) {
+            throw rollsBack;
+        } catch (Exception failure) {
+            if (failure instanceof InterruptedException || failure.getCause() instanceof InterruptedException) {
+                Thread.currentThread().interrupt();
+            }
+            throwIfInterrupted(failure);
+            throw failure;
         }
-        throwIfInterrupted();
+        throwIfInterrupted(null);
         return null;
     }
 
-    private static void throwIfInterrupted() {
+    private static void throwIfInterrupted(Exception cause) {
         if (Thread.currentThread().isInterrupted()) {
-            throw new IllegalStateException(
-                    "the method was interrupted, so its work may be incomplete", new InterruptedException());
+            // By this cause, the run counts as lost and not as failed.
+            var interrupt = new InterruptedException().initCause(cause);
+            throw new IllegalStateException("the method was interrupted, so its work may be incomplete", interrupt);
         }
     }
 
@@ -63,13 +74,16 @@ final class GuardedCall {
         }
     }
 
-    /** Covers the transactions of the services that the method calls. Spring Boot adds it to its transaction manager. */
+    /**
+     * Covers the transactions of the services that the method calls. Spring Boot adds it to its transaction manager.
+     */
     static final class Listener implements TransactionExecutionListener {
         @Override
         public void afterBegin(TransactionExecution transaction, Throwable failure) {
-            var current = CURRENT.get();
-            if (current != null && failure == null && TransactionSynchronizationManager.isSynchronizationActive()) {
-                TransactionSynchronizationManager.registerSynchronization(new Check(current.hold));
+            if (failure == null && TransactionSynchronizationManager.isSynchronizationActive()) {
+                for (var call = CURRENT.get(); call != null; call = call.outer) {
+                    TransactionSynchronizationManager.registerSynchronization(new Check(call.hold));
+                }
             }
         }
     }
@@ -79,7 +93,7 @@ final class GuardedCall {
         public void beforeCommit(boolean readOnly) {
             try {
                 // Unlike isValid, this lets a leader finish its transaction in a planned stop.
-                hold.run(it -> throwIfInterrupted());
+                hold.run(it -> throwIfInterrupted(null));
             } catch (Exception stopped) {
                 ReflectionUtils.rethrowRuntimeException(stopped);
             }

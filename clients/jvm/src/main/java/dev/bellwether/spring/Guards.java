@@ -30,7 +30,9 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
     private static final Log LOG = LogFactory.getLog("dev.bellwether");
     /** A healthy store decides in milliseconds. All other scheduled methods may have to wait for this time. */
     private static final Duration DECISION_WAIT = Duration.ofMillis(500);
-    /** A cancelled request loses its run if it was granted, so a shutdown gives it the sidecar's time for a response. */
+    /**
+     * A cancelled request loses its run if it was granted, so a shutdown gives it the sidecar's time for a response.
+     */
     private static final Duration LAST_DECISION_WAIT = Duration.ofSeconds(5);
 
     private final Supplier<Sidecar> sidecar;

@@ -74,7 +74,9 @@ sealed interface Schedule {
     record Cron(CronExpression expression, ZoneId zone) implements Schedule {
         /** The scheduler fires early if the clock was set back. The sidecar allows as much for a crontab. */
         private static final long EARLY_SECONDS_MAX = 10;
-        /** Only the field for seconds makes gaps below a minute, and one minute has room for six that are long enough. */
+        /**
+         * Only the field for seconds makes gaps below a minute, and one minute has room for six that are long enough.
+         */
         private static final int GAPS_TO_CHECK = 7;
 
         static Cron of(String text, ZoneId zone) {

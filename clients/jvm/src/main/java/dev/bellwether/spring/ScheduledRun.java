@@ -90,7 +90,9 @@ final class ScheduledRun {
         }
     }
 
-    /** No other replica can get a run that was granted here, so it also starts if the scheduler is busy or has stopped. */
+    /**
+     * No other replica can get a run that was granted here, so it also starts if the scheduler is busy or has stopped.
+     */
     private void runLate(Runnable task) {
         var isOnScheduler = new CompletableFuture<Boolean>();
         try {

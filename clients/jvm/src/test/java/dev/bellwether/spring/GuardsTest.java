@@ -14,6 +14,7 @@ import dev.bellwether.Hold;
 import dev.bellwether.ScriptedSidecar;
 import dev.bellwether.Sidecar;
 import dev.bellwether.Work;
+import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -136,6 +137,17 @@ class GuardsTest {
         void run() throws Exception {
             hasBegun.complete(null);
             until(() -> !events.isEmpty());
+        }
+    }
+
+    static class Enclosing {
+        @Autowired
+        Writer writer;
+
+        @Scheduled(cron = "-")
+        @Once("enclosing")
+        void run() throws Exception {
+            writer.lead();
         }
     }
 
@@ -300,10 +312,11 @@ class GuardsTest {
         }
     }
 
-    @Test
-    void theInterruptOfAShutdownRollsBack() {
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void theInterruptOfAShutdownRollsBack(boolean isWrapped) {
         application(fake, Writer.class, hold -> {
-                    throw new InterruptedException();
+                    throw isWrapped ? new IOException(new InterruptedException()) : new InterruptedException();
                 })
                 .run(context -> {
                     assertThatThrownBy(context.getBean(Writer.class)::report);
@@ -330,6 +343,18 @@ class GuardsTest {
                     service.get().run();
                     assertThat(context.getBean(Writer.class).rows()).isOne();
                 });
+    }
+
+    @Test
+    void theLossOfAnEnclosingJobRollsBackToo() {
+        Work work = hold -> {
+            fake.takeAway("enclosing");
+            Thread.interrupted();
+        };
+        application(fake, Writer.class, work).withBean(Enclosing.class).run(context -> {
+            assertThatThrownBy(context.getBean(Enclosing.class)::run).isInstanceOf(Lost.class);
+            assertThat(context.getBean(Writer.class).rows()).isZero();
+        });
     }
 
     @Test
