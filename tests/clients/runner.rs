@@ -106,9 +106,9 @@ pub fn build_go(folder: impl AsRef<Path>, what: &str) -> Result<PathBuf> {
     })
 }
 
-/// Returns the path that `build` has filled. The tests of one run of nextest share it, because even a build that has
+/// Returns the path that `compile` has filled. The tests of one run of nextest share it, because even a build that has
 /// nothing to do takes longer than an actor.
-pub fn built_once(name: &Path, build: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
+pub fn built_once(name: &Path, compile: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
     // `create_dir_all` fails for a path that ends in `/.`.
     let built: PathBuf = Path::new(BUILT).join(name).components().collect();
     fs::create_dir_all(&built)?;
@@ -119,7 +119,7 @@ pub fn built_once(name: &Path, build: impl FnOnce(&Path) -> Result<()>) -> Resul
         (env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| std::process::id().to_string()), String::new());
     lock.read_to_string(&mut built_for)?;
     if this_run != built_for {
-        build(&program)?;
+        compile(&program)?;
         fs::write(note, this_run)?;
     }
     Ok(program)
