@@ -53,8 +53,7 @@ fn leads_when_alone(title: &'static str, values: &[&str], changes: &[Change<'_>]
     })?;
     for change in changes {
         change(&broken)?;
-        let others = ["demo-bellwether-0", "demo-bellwether-1"];
-        scenario.kubectl(&[&["delete", "pod"], &others[..], &["--ignore-not-found"]].concat())?;
+        scenario.delete_pods(&["demo-bellwether-0", "demo-bellwether-1"])?;
         thread::sleep(OBSERVATION_TIME);
         scenario.wait_for_leader(|_| true)?;
         watching.catch_up();

@@ -9,7 +9,7 @@ fn after_the_trial_etcd_has_lost_its_data_the_commands_of_an_event_bring_a_leade
     let scenario = Scenario::begin("the trial etcd loses its data")?;
     scenario.install(&["--set=replicas=2,etcd.trial.persistence.enabled=false"])?;
     scenario.wait_for_leader(|_| true)?;
-    scenario.kubectl(&["delete", "pod", "demo-bellwether-etcd-trial-0"])?;
+    scenario.delete_pods(&["demo-bellwether-etcd-trial-0"])?;
     let note = scenario.wait_for_event("has lost its data")?;
     scenario.shell(&note[note.find("kubectl ").context("the event has no commands")?..])?;
     let has_new_epoch = |term: &str| term.starts_with("1/");

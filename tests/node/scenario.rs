@@ -137,6 +137,18 @@ impl Scenario {
         Ok(said)
     }
 
+    /// Deletes those of the pods that exist, and waits until they are gone. The wait of kubectl 1.34 can hang if a
+    /// `StatefulSet` reuses a name at once (kubernetes/kubernetes#135562).
+    pub fn delete_pods(&self, names: &[&str]) -> Result<()> {
+        let on_pods =
+            |verb, flags: &[&str]| self.kubectl(&[&[verb, "pod", "--ignore-not-found"], flags, names].concat());
+        let uids = || on_pods("get", &["--no-headers", "--output=custom-columns=UID:.metadata.uid"]);
+        let old = uids()?;
+        ensure!(!old.is_empty(), "none of {names:?} exists");
+        on_pods("delete", &["--wait=false"])?;
+        self.wait_for("the end of the deleted pods", || Ok(uids()?.lines().all(|uid| !old.contains(uid)).then_some(())))
+    }
+
     /// Starts to poll `/leader` in every pod.
     pub fn watch(&self, interval: Duration) -> Result<PodWatcher> {
         self.watch_with(interval, "/leader")

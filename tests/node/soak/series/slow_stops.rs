@@ -57,7 +57,7 @@ fn ending_sidecars_do_not_mark_a_new_installations_trial_etcd_but_running_ones_n
     scenario.wait_for("the end of the old pods", || Ok((scenario.pods()?.len() == 3).then_some(())))?;
     resign_often()?;
 
-    scenario.kubectl(&["delete", "pod", "demo-bellwether-etcd-trial-0"])?;
+    scenario.delete_pods(&["demo-bellwether-etcd-trial-0"])?;
     let log = || scenario.kubectl(&["logs", "-l", "bellwether.dev/election", "-c", "bellwether", "--tail=-1"]);
     scenario.wait_for("the loss in the log", || Ok(log()?.contains("the store was wiped").then_some(())))
 }
