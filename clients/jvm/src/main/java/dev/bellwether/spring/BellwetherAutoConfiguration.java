@@ -4,6 +4,7 @@ import dev.bellwether.Sidecar;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.beans.factory.config.ConfigurableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
@@ -16,6 +17,7 @@ import org.springframework.boot.convert.DurationUnit;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Role;
+import org.springframework.transaction.TransactionManager;
 
 /** Turns {@link Once} and {@link LeaderOnly} on, and provides a {@link Sidecar} unless the application has its own. */
 @AutoConfiguration
@@ -55,9 +57,10 @@ public final class BellwetherAutoConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = "org.springframework.transaction.TransactionExecutionListener")
     static class Transactions {
+        /** Spring Boot would add a listener bean only to the transaction manager that it has created itself. */
         @Bean
-        GuardedCall.Listener bellwetherTransactionListener() {
-            return new GuardedCall.Listener();
+        SmartInitializingSingleton bellwetherTransactionListener(ObjectProvider<TransactionManager> managers) {
+            return () -> managers.stream(ObjectProvider.UNFILTERED).forEach(GuardedCall.Listener::addTo);
         }
     }
 }

@@ -1,9 +1,12 @@
 package dev.bellwether.spring;
 
 import dev.bellwether.Hold;
+import java.util.ArrayList;
 import org.aopalliance.intercept.MethodInvocation;
+import org.springframework.transaction.ConfigurableTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
@@ -74,10 +77,17 @@ final class GuardedCall {
         }
     }
 
-    /**
-     * Covers the transactions of the services that the method calls. Spring Boot adds it to its transaction manager.
-     */
+    /** Covers the transactions of the services that the method calls. */
     static final class Listener implements TransactionExecutionListener {
+        static void addTo(TransactionManager manager) {
+            if (manager instanceof ConfigurableTransactionManager configurable) {
+                // The application may have set an immutable list.
+                var listeners = new ArrayList<>(configurable.getTransactionExecutionListeners());
+                listeners.add(new Listener());
+                configurable.setTransactionExecutionListeners(listeners);
+            }
+        }
+
         @Override
         public void afterBegin(TransactionExecution transaction, Throwable failure) {
             if (failure == null && TransactionSynchronizationManager.isSynchronizationActive()) {

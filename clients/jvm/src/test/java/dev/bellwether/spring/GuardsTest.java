@@ -21,6 +21,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
+import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -29,9 +30,12 @@ import org.springframework.aop.framework.Advised;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.simple.JdbcClient;
+import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.scheduling.annotation.EnableScheduling;
 import org.springframework.scheduling.annotation.Scheduled;
+import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -118,6 +122,13 @@ class GuardsTest {
         @Scheduled(fixedRateString = "1d", initialDelayString = "1d")
         @Once("manual")
         public void run() {}
+    }
+
+    static class OwnManager {
+        @Bean
+        PlatformTransactionManager manager(DataSource database) {
+            return new JdbcTransactionManager(database);
+        }
     }
 
     static class Delegating {
@@ -326,10 +337,12 @@ class GuardsTest {
                 });
     }
 
-    @Test
-    void aLossRollsBackATransactionThatBeginsInsideTheMethod() {
+    @ParameterizedTest
+    @ValueSource(classes = {Application.class, OwnManager.class})
+    void aLossRollsBackATransactionThatBeginsInsideTheMethod(Class<?> configuration) {
         var service = new AtomicReference<Runnable>();
         application(fake, Delegating.class, hold -> service.get().run())
+                .withUserConfiguration(configuration)
                 .withBean(Writer.class)
                 .run(context -> {
                     service.set(() -> context.getBean(TransactionTemplate.class).executeWithoutResult(status -> {
