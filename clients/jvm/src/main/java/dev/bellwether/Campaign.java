@@ -3,27 +3,34 @@ package dev.bellwether;
 import dev.bellwether.BellwetherException.Lost;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
 /** Leadership that a thread of the library acquires and keeps, for work that comes and goes. Any thread may use it. */
 public final class Campaign implements AutoCloseable {
     /** A wrong setting of the sidecar takes a person to correct, so a quicker retry would not help. */
     private static final Duration RETRY_PAUSE = Duration.ofSeconds(10);
+    /** The request that releases the leadership times out sooner. */
+    private static final Duration TIME_TO_RELEASE = Duration.ofSeconds(2);
 
     private final Object lock = new Object();
+    private final Claim claim;
+    private final Duration stopWithin;
     private final Supplier<Deadline> expectedBy;
     private final Thread thread;
     private volatile Hold hold;
     private volatile boolean isClosed;
 
     /** Until {@code expectedBy}, work waits for the leadership instead of being skipped. */
-    Campaign(Claim claim, Supplier<Deadline> expectedBy, Runnable onEnd) {
+    Campaign(Claim claim, Duration stopWithin, Supplier<Deadline> expectedBy, Runnable onEnd) {
+        this.claim = claim;
+        this.stopWithin = stopWithin;
         this.expectedBy = expectedBy;
         thread = Threads.start("campaign", () -> {
             try {
                 // A loss clears the interrupt of close.
                 while (!isClosed) {
-                    leadOnce(claim);
+                    leadOnce();
                 }
             } finally {
                 onEnd.run();
@@ -31,7 +38,7 @@ public final class Campaign implements AutoCloseable {
         });
     }
 
-    private void leadOnce(Claim claim) throws InterruptedException {
+    private void leadOnce() throws InterruptedException {
         try {
             claim.run(acquired -> {
                 synchronized (lock) {
@@ -64,10 +71,21 @@ public final class Campaign implements AutoCloseable {
         return hold != null && hold.run(work);
     }
 
-    /** Waits for running work, and then lets another replica take over. Do not call it from that work. */
+    /**
+     * Lets another replica take over once the running work has returned. It waits for that no longer than about
+     * {@code stopWithin}, because work that calls {@link System#exit} would block a shutdown hook forever.
+     */
     @Override
     public void close() {
         isClosed = true;
-        Threads.stop(thread);
+        thread.interrupt();
+        var deadline = Deadline.after(stopWithin).plus(TIME_TO_RELEASE);
+        Threads.uninterruptibly(() ->
+                TimeUnit.NANOSECONDS.timedJoin(thread, deadline.remaining().toNanos()));
+        if (thread.isAlive()) {
+            claim.log.warn(
+                    "the shutdown goes on although the work still runs, and no other process leads until it ends; "
+                            + "make it stop sooner, or raise stopWithin");
+        }
     }
 }

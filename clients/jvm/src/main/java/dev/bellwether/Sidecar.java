@@ -87,7 +87,7 @@ public sealed class Sidecar permits FakeSidecar {
     /** Works like {@link #campaign()}, with the {@code stopWithin} of {@link #lead(Duration, Work)}. */
     public Campaign campaign(Duration stopWithin) {
         var claim = newCandidate(stopWithin, ChronoUnit.FOREVER.getDuration());
-        return new Campaign(claim, leadershipExpectedBy(), candidates::decrementAndGet);
+        return new Campaign(claim, stopWithin, leadershipExpectedBy(), candidates::decrementAndGet);
     }
 
     /**

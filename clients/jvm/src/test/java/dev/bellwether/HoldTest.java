@@ -8,6 +8,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import dev.bellwether.BellwetherException.Lost;
 import dev.bellwether.FakeSidecar.RunState;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.Test;
 
@@ -80,5 +81,16 @@ class HoldTest {
         });
         until(() -> events.contains("closed"));
         assertThat(events).containsExactly("nested", "closed");
+    }
+
+    /** Work that calls System.exit waits like this for a shutdown hook that closes the campaign. */
+    @Test
+    void closingGivesUpOnWorkThatWaitsForItButKeepsOthersOut() throws Exception {
+        var campaign = fake.campaign(Duration.ZERO);
+        assertThat(campaign.runIfLeader(hold -> {
+                    CompletableFuture.runAsync(campaign::close).join();
+                    assertThat(fake.runs(FakeSidecar.LEADERSHIP)).containsExactly(RunState.RUNNING);
+                }))
+                .isTrue();
     }
 }
