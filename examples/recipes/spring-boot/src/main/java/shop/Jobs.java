@@ -9,7 +9,7 @@ import org.springframework.stereotype.Component;
 public class Jobs {
     private final long pid = ProcessHandle.current().pid();
 
-    @Scheduled(cron = "${report.cron:0 0 2 * * *}", zone = "Europe/Oslo")
+    @Scheduled(cron = "${report.cron:0 0 4 * * *}", zone = "Europe/Oslo")
     @Once("nightly-report")
     public void report() {
         System.out.println("the report runs in process " + pid);
