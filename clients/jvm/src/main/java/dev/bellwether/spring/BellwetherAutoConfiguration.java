@@ -4,7 +4,6 @@ import dev.bellwether.Sidecar;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import org.springframework.beans.factory.ObjectProvider;
-import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.beans.factory.config.ConfigurableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
@@ -17,7 +16,6 @@ import org.springframework.boot.convert.DurationUnit;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Role;
-import org.springframework.transaction.TransactionManager;
 
 /** Turns {@link Once} and {@link LeaderOnly} on, and provides a {@link Sidecar} unless the application has its own. */
 @AutoConfiguration
@@ -57,10 +55,9 @@ public final class BellwetherAutoConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = "org.springframework.transaction.TransactionExecutionListener")
     static class Transactions {
-        /** Spring Boot would add a listener bean only to the transaction manager that it has created itself. */
         @Bean
-        SmartInitializingSingleton bellwetherTransactionListener(ObjectProvider<TransactionManager> managers) {
-            return () -> managers.stream(ObjectProvider.UNFILTERED).forEach(GuardedCall.Listener::addTo);
+        static GuardedCall.Listener bellwetherTransactionListener() {
+            return new GuardedCall.Listener();
         }
     }
 }

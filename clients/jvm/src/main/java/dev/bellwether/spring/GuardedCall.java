@@ -1,12 +1,13 @@
 package dev.bellwether.spring;
 
 import dev.bellwether.Hold;
-import java.util.ArrayList;
+import java.util.LinkedHashSet;
 import org.aopalliance.intercept.MethodInvocation;
+import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.core.PriorityOrdered;
 import org.springframework.transaction.ConfigurableTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
-import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ReflectionUtils;
@@ -77,15 +78,24 @@ final class GuardedCall {
         }
     }
 
-    /** Covers the transactions of the services that the method calls. */
-    static final class Listener implements TransactionExecutionListener {
-        static void addTo(TransactionManager manager) {
-            if (manager instanceof ConfigurableTransactionManager configurable) {
-                // The application may have set an immutable list.
-                var listeners = new ArrayList<>(configurable.getTransactionExecutionListeners());
-                listeners.add(new Listener());
-                configurable.setTransactionExecutionListeners(listeners);
+    /**
+     * Covers the transactions of the services that the method calls. It adds itself to each transaction manager,
+     * because Spring Boot adds listeners only to its own.
+     */
+    static final class Listener implements TransactionExecutionListener, BeanPostProcessor, PriorityOrdered {
+        @Override
+        public int getOrder() {
+            return LOWEST_PRECEDENCE;
+        }
+
+        @Override
+        public Object postProcessBeforeInitialization(Object bean, String beanName) {
+            if (bean instanceof ConfigurableTransactionManager manager) {
+                var listeners = new LinkedHashSet<>(manager.getTransactionExecutionListeners());
+                listeners.add(this);
+                manager.setTransactionExecutionListeners(listeners);
             }
+            return bean;
         }
 
         @Override

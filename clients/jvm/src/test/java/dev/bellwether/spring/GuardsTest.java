@@ -31,6 +31,7 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Lazy;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.scheduling.annotation.EnableScheduling;
@@ -125,6 +126,12 @@ class GuardsTest {
     }
 
     static class OwnManager {
+        @Bean(defaultCandidate = false)
+        @Lazy
+        PlatformTransactionManager unused() {
+            throw new IllegalStateException("a lazy bean was created");
+        }
+
         @Bean
         PlatformTransactionManager manager(DataSource database) {
             return new JdbcTransactionManager(database);
