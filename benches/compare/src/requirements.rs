@@ -141,11 +141,12 @@ impl Requirements {
         self.add("deputy, after all replicas were killed", AtMost(20.0), longest, " s");
         let took = changes.iter().map(|(.., (took, _))| *took).max();
         self.add("deputy, until there is another", AtMost(20.0), took.map(|it| it.as_secs_f64()), " s");
+        // The outages last longer than the default lease, so only the long lease can survive them.
         let outages = outages.iter().filter(|(who, ..)| *who == Contestant::LongLease);
         let faults = outages.map(|(.., (_, it))| it).chain(changes.iter().map(|(.., (_, it))| it));
         let restarts = faults.chain(results.busy.iter().map(|(_, it)| it)).filter_map(|it| it.restarts).max();
         let restarts = restarts.map(|count| f64::from(u32::try_from(count).unwrap_or(u32::MAX)));
-        self.add("deputy, how often a fault has stopped the command", AtMost(0.0), restarts, "");
+        self.add("deputy, stops of the command, except in outages beyond the lease", AtMost(0.0), restarts, "");
         let worst = |of: fn(&[Idle; 2]) -> f64| idle.iter().map(|(.., both)| of(both)).reduce(f64::max);
         let cpu = worst(|[_, with]| with.leader_cpu_percent.max(with.standby_cpu_percent));
         self.add("deputy, idle: the most of a core", AtMost(0.2), cpu, " %");
