@@ -99,8 +99,7 @@ impl Recipe {
         self.start(application, B)?;
         let standby = application.replicas.sidecar(B)?;
         let refusals = r#"bellwether_http_requests_total{code="503",path="/leader"}"#;
-        // The sidecar may not listen for /metrics yet.
-        RARELY.until("replica b asks", || Ok(standby.metric(refusals).is_ok_and(|count| count > Some(0.0))))?;
+        RARELY.until("replica b asks", || Ok(standby.metric(refusals)? > Some(0.0)))?;
         let leader = application.replicas.sidecar(A)?;
         match stop {
             Stop::Resignation => leader.resign("10m").map(drop),

@@ -39,12 +39,8 @@ fn set_owner(fixture: &PodFixture, pod: &str, kind: &str, name: &str) -> Result<
     fixture.admin().merge_patch_pod(&fixture.namespace, pod, &patch).map(drop)
 }
 
-/// Like a kubelet, this waits for the startup probe first. The telemetry port opens after the local API.
 fn probe(fixture: &mut PodFixture, pod: &str, path: &str) -> Result<u16> {
-    let telemetry = fixture.sidecar(pod)?.telemetry();
-    let get = |path| HttpClient::new(telemetry, PATIENCE).get(path);
-    wait_for("the sidecar has started", || Ok(get("/readyz").is_ok_and(|response| response.status == 200)))?;
-    Ok(get(path)?.status)
+    Ok(HttpClient::new(fixture.sidecar(pod)?.telemetry(), PATIENCE).get(path)?.status)
 }
 
 fn passes(fixture: &mut PodFixture, pod: &str) -> Result<()> {

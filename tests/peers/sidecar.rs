@@ -68,9 +68,9 @@ impl CompatSidecar {
         command.stdout(file("out")?).stderr(file("log")?);
         let process = Process::spawn(command)?;
         let mut peer = Self { http, telemetry, process, folder };
-        wait_for("it listens", || {
+        wait_for("it responds", || {
             ensure!(peer.process.exited()?.is_none(), "it exited at its start:\n{}", peer.log()?);
-            Ok(HttpClient::new(http, PATIENCE).connect().is_ok())
+            Ok(HttpClient::new(http, PATIENCE).get("/").is_ok())
         })?;
         Ok(peer)
     }

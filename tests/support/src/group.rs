@@ -318,9 +318,9 @@ impl SidecarGroup {
     /// Waits until this sidecar has renewed its lease `more` times.
     pub fn wait_for_renewals(&mut self, name: &str, more: u32) -> Result<()> {
         let sidecar = &self.member(name)?.sidecar;
-        let renewals = || sidecar.metric(RENEWALS).ok().flatten().unwrap_or(0.0);
-        let enough = renewals() + f64::from(more);
-        wait_for(&format!("{name} renews {more} more times"), || Ok(renewals() >= enough))
+        let renewals = || anyhow::Ok(sidecar.metric(RENEWALS)?.unwrap_or(0.0));
+        let enough = renewals()? + f64::from(more);
+        wait_for(&format!("{name} renews {more} more times"), || Ok(renewals()? >= enough))
             .with_context(|| self.describe_answers())
     }
 
@@ -338,7 +338,7 @@ impl SidecarGroup {
         let names = self.names();
         for (name, before) in names.iter().zip(than) {
             let sidecar = &*self.sidecar(name)?;
-            let more = || Ok(sidecar.metric(RENEWALS).ok().flatten().is_some_and(|now| now > *before));
+            let more = || Ok(sidecar.metric(RENEWALS)?.is_some_and(|now| now > *before));
             wait_for(&format!("{name} renews again"), more)?;
         }
         Ok(())

@@ -51,7 +51,7 @@ pub struct Sidecar {
 }
 
 impl Sidecar {
-    /// Starts it and waits until its local API listens.
+    /// Starts it and waits until all its ports are open.
     ///
     /// # Errors
     /// When it exits, with its log in the message, or does not listen in time.
@@ -126,14 +126,16 @@ impl Sidecar {
         Ok(())
     }
 
+    /// A sidecar binds its ports one after the other, and serves no request before it has bound the last. So a response
+    /// proves that all are open, and an accepted connection does not. The request has an unknown path, to have no effect.
     fn wait_until_listening(&mut self) -> Result<()> {
-        let listens = wait_for("its local API listens", || {
+        let listens = wait_for("its local API responds", || {
             if let Some(status) = self.process.exited()? {
                 self.stderr.finish();
                 let code = if status.code() == Some(EXIT_CONFIG_REFUSED) { " (configuration refused)" } else { "" };
                 bail!("it exited at its start, {status}{code}");
             }
-            Ok(self.options.within(|| HttpClient::new(self.http, REQUEST_TIMEOUT).connect())?.is_ok())
+            Ok(self.options.within(|| HttpClient::new(self.http, REQUEST_TIMEOUT).get("/unknown"))?.is_ok())
         });
         self.with_log(listens)
     }
