@@ -1,10 +1,9 @@
-//! The help texts are reviewed: every change of them shows up as a change of these snapshots.
+//! The help. The short texts have snapshots, and `reference.rs` compares the long ones with docs/cli.md.
 
 use crate::program::{run_with, say};
 
 fn help(arguments: &[&str]) -> String {
-    // A help text must not contain values from the environment, least of all passwords.
-    let said = run_with(arguments, &[("BELLWETHER_ETCD_USER", "somebody"), ("BELLWETHER_ELECTION", "web")]);
+    let said = say(arguments);
     assert_eq!((said.code, said.err.as_str()), (Some(0), ""));
     said.out
 }
@@ -14,22 +13,28 @@ fn the_help_of_the_program() {
     insta::assert_snapshot!(help(&["--help"]));
 }
 
+/// A variable can hold a password.
 #[test]
-fn the_help_of_each_subcommand() {
-    for subcommand in ["run", "once", "lock", "status", "resign", "probe"] {
-        insta::assert_snapshot!(format!("the_help_of_{subcommand}"), help(&[subcommand, "--help"]));
+fn no_help_shows_the_value_of_a_variable() {
+    for command in bellwether::cli::command().get_subcommands() {
+        let names = command.get_arguments().filter_map(|flag| flag.get_env()?.to_str());
+        let variables: Vec<_> = names.map(|name| (name, "a-value-of-the-user")).collect();
+        for flag in ["-h", "--help"] {
+            let arguments = [command.get_name(), flag];
+            assert_eq!(run_with(&arguments, &variables).out, help(&arguments));
+        }
     }
 }
 
-/// The snapshot leaves out the options of `run`, so that a new one changes only one snapshot.
 #[test]
-fn the_help_of_exec() {
+fn the_help_of_exec_has_all_options_of_run() {
     let (run, exec) = (help(&["run", "--help"]), help(&["exec", "--help"]));
-    let mut shared =
-        run.lines().skip_while(|line| *line != "Options:").take_while(|line| *line != "Signals:").peekable();
-    let own_lines: Vec<&str> = exec.lines().filter(|line| shared.next_if_eq(line).is_none()).collect();
-    assert_eq!(shared.next(), None, "the help of exec lacks this line of the help of run");
-    insta::assert_snapshot!(own_lines.join("\n"));
+    let options: Vec<_> = run.lines().skip_while(|it| *it != "Options:").take_while(|it| *it != "Signals:").collect();
+    assert!(options.iter().any(|line| line.contains("--lease-ttl")), "{run}");
+    let mut of_exec = exec.lines();
+    for line in options {
+        assert!(of_exec.any(|it| it == line), "the help of exec lacks this line of the help of run: {line}");
+    }
 }
 
 #[test]
