@@ -33,9 +33,8 @@ COPY framing/Cargo.toml framing/
 COPY packaging/Cargo.toml packaging/
 COPY stores/Cargo.toml stores/
 COPY tests/conformance/Cargo.toml tests/conformance/
-COPY tests/deputy-proof/Cargo.toml tests/deputy-proof/
 COPY tests/fuzz/Cargo.toml tests/fuzz/
-COPY tests/lock-proof/Cargo.toml tests/lock-proof/
+COPY tests/search/Cargo.toml tests/search/
 COPY tests/simulation/Cargo.toml tests/simulation/
 COPY tests/support/Cargo.toml tests/support/
 RUN scripts/static-build.sh dependencies "$TARGETARCH"

@@ -31,13 +31,13 @@ SEED ?=
 ONLY ?=
 # More arguments for the demo: `make demo ARGS='--ttl 15s --trials 20' SCENARIO=term`, `make demo ARGS='--failover-time 3s'`.
 
+# What `make simulate`, `make faults` and `make search` check. Each of them lists its choices.
+WHAT ?= election
+
 # The simulation. SEEDS: how many seeds (10000) or which ones (100..200). SEED: play this one seed and print its events. LEAVE_OUT:
 # the numbers of faults to leave out of that seed (3,7-9). FAULT_PROFILE: what goes wrong. CONTROL: the protection to turn off.
 SEEDS ?= 1000
-# What it plays: election, once, locks or shards.
-WHAT ?= election
-# WEATHER is another name for it.
-FAULT_PROFILE ?= $(WEATHER)
+FAULT_PROFILE ?=
 LEAVE_OUT ?=
 CONTROL ?=
 # The two commits that `make same-behaviour` compares. An empty COMMIT is the working tree.
@@ -76,8 +76,9 @@ help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart|shards (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test, faults)  DURATION=… SEED=… ONLY=… (faults, soak, fuzz)\n'
 	@printf '           LOCK=file|postgres|lease|etcd|queue (demo, simulate, faults)  POSTGRES=postgres|postgres-13…17 (demo, test, soak, faults)\n'
-	@printf '           WHAT=election|once|locks|shards SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors|deputies|slow|drains|year LEAVE_OUT=… CONTROL=… (simulate)\n'
-	@printf '           ARGS=… (demo, check, test, bench, bench-locks, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
+	@printf '           SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors|deputies|slow|drains|year LEAVE_OUT=… (simulate)\n'
+	@printf '           WHAT=… CONTROL=… (simulate, faults, search)\n'
+	@printf '           ARGS=… (demo, check, test, bench, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
 	@printf '\nMissing tools are fetched, and kept in ~/.cache/bellwether.\n'
 
 # Without LOCK the demo needs no server, unless it is told to restart one, to have a deputy, or which etcd to use.
@@ -127,14 +128,10 @@ same-behaviour: SEEDS = 50
 same-behaviour: ## Prove a refactoring of the core: all simulated runs must equal those of BASE=HEAD (COMMIT=…: instead of the working tree)
 	@scripts/same-behaviour.sh '$(SEEDS)' '$(BASE)' '$(COMMIT)'
 
-.PHONY: search-locks
-search-locks: ## Search all states of two processes and one lock, within bounds (ONLY=failover: one bound; CONTROL=no-rewrite)
-	@cargo run --quiet --locked --profile simulate --package lock-proof --bin search-locks $(if $(CONTROL),--features sabotage) -- \
-	  $(if $(ONLY),--only '$(ONLY)') $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
-
-.PHONY: search-deputy
-search-deputy: ## Search all states of a leader, its deputy and one lock, within bounds (ONLY=row: one bound; CONTROL=free-when-sent)
-	@cargo run --quiet --locked --profile simulate --package deputy-proof --bin search-deputy $(if $(CONTROL),--features sabotage) -- \
+.PHONY: search
+search: WHAT = deputy
+search: ## Search all states of a small model of the deputy, or of WHAT=locks (ONLY=failover: one bound; CONTROL=free-when-sent)
+	@cargo run --quiet --locked --profile simulate --package search $(if $(CONTROL),--features sabotage) -- '$(WHAT)' \
 	  $(if $(ONLY),--only '$(ONLY)') $(if $(CONTROL),--control '$(CONTROL)')
 
 .PHONY: fuzz
@@ -151,22 +148,13 @@ FAULT_TOOLS_queue = $(ETCD) faults
 FAULT_TOOLS_lease = $(ETCD) $(KUBERNETES)
 FAULT_TOOLS_postgres = $(POSTGRES)
 FAULT_VARIABLES = BELLWETHER_FAULTS_LOCK='$(LOCK)' BELLWETHER_FAULTS_DURATION='$(DURATION)' BELLWETHER_FAULTS_SEED='$(SEED)' \
-  BELLWETHER_FAULTS_ONLY='$(ONLY)' BELLWETHER_FAULTS_FOLDER=target/$@
+  BELLWETHER_FAULTS_ONLY='$(ONLY)' BELLWETHER_FAULTS_WHAT='$(WHAT)' BELLWETHER_FAULTS_CONTROL='$(CONTROL)'
 
 .PHONY: faults
-faults: ## Break sidecars and their store at random for DURATION (10m); LOCK=lease: another store; report and picture in target/faults
+faults: ## Break sidecars and their store at random for DURATION (10m); WHAT=deputy|locks|shards: also these; report in target/faults
 	@$(WITH) protoc $(FAULT_TOOLS_$(or $(LOCK),etcd)) -- env $(FAULT_VARIABLES) \
 	  cargo test --quiet --locked --workspace --features sabotage --test faults -- \
 	  --exact mixed::soak::whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again --nocapture
-
-.PHONY: faults-deputy faults-locks faults-shards
-faults-deputy: ## Cause these faults with a deputy, and break its heartbeat; report in target/faults-deputy (CONTROL=free-when-sent: must find two leaders)
-faults-locks: ## Cause these faults while clients use 50 named locks; report in target/faults-locks (CONTROL=no-session-wait: must find two holders)
-faults-shards: ## Cause these faults, and break the owners of 120 shards; report in target/faults-shards (CONTROL=no-shard-wait: must find two owners)
-faults-deputy faults-locks faults-shards: faults-%:
-	@$(WITH) protoc $(FAULT_TOOLS_$(or $(LOCK),etcd)) -- env $(FAULT_VARIABLES) BELLWETHER_FAULTS_CONTROL='$(CONTROL)' \
-	  cargo test --quiet --locked --workspace --features sabotage --test faults -- \
-	  --exact $*::random::as_make_says --ignored --nocapture
 
 .PHONY: lint
 lint: ## Check formatting, clippy, dependencies, client packages, scripts, YAML, charts and manifests, workflows, links, spelling
@@ -186,24 +174,9 @@ docs: ## Build the manual as a site with navigation and search, in target/site; 
 	@SOURCE='$(SOURCE)' $(WITH) mdbook -- scripts/build_site.py target
 
 .PHONY: bench
-bench: image-binary ## Compare with peers in two hours: updates docs/benchmarks.md, writes target/bench/report.md (ARGS=--quick: short test; ARGS=--help)
+bench: image-binary ## Compare with peers in two hours: updates docs/benchmarks.md, writes target/bench/report.md (ARGS='--only locks': one part; ARGS=--help)
 	@$(WITH) protoc etcd-3.6 kubernetes electors postgres shedlock faults peers clients redis-server -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
 	  cargo run --quiet --locked --profile measure --package compare -- $(ARGS)
-
-# The program that measures is built like the tests, so that no further profile has to be compiled.
-.PHONY: bench-locks
-bench-locks: image-binary ## Compare the stores and ShedLock in six minutes: writes target/bench/partial/report.md (ARGS=--quick: short test)
-	@$(WITH) protoc -- cargo build --quiet --locked --workspace --features sabotage --bin compare
-	@$(WITH) etcd-3.6 kubernetes electors postgres shedlock peers redis-server -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
-	  $${CARGO_TARGET_DIR:-target}/debug/compare --only locks $(ARGS)
-
-.PHONY: bench-push
-bench-push: ## Measure how fast changes reach clients, and what a thousand streams cost clients that poll (ARGS=2000: changes)
-	@$(WITH) protoc -- cargo run --quiet --locked --release --example push -- $(ARGS)
-
-.PHONY: bench-once
-bench-once: ## Compare the cost of a scheduled run with ShedLock on PostgreSQL (ARGS=1000: that many runs)
-	@$(WITH) protoc etcd-3.6 -- scripts/bench-once.sh $(ARGS)
 
 .PHONY: build
 build: ## Build the release binary: target/release/bellwether

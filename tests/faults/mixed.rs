@@ -1,7 +1,7 @@
 //! All faults of a store together, in the order of a seed: see `support::rig`.
 //!
-//! `make faults LOCK=lease DURATION=10m` is the long run. It writes its report to `target/faults`. `SEED=…` repeats an
-//! order of faults, and `ONLY='sidecar killed,no space'` runs only these faults.
+//! `make faults LOCK=lease DURATION=10m` is the long run. It writes its report to `target/faults/election`. `SEED=…`
+//! repeats an order of faults, and `ONLY='sidecar killed,no space'` runs only these faults.
 
 mod soak {
     use anyhow::Result;

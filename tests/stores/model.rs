@@ -1,4 +1,4 @@
-//! The model of `tests/lock-proof` passes the same checks as the real stores.
+//! The model of `tests/search` passes the same checks as the real stores.
 
 use std::future::ready;
 use std::sync::{Arc, Mutex};

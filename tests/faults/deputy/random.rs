@@ -1,22 +1,13 @@
-//! Random faults with a deputy: see `support::rig`.
-
-use anyhow::Result;
-use support::rig::Plan;
-
-use crate::fixture::BINARY;
-use crate::load::play;
-
-#[test]
-#[ignore = "`make faults-deputy` runs it"]
-fn as_make_says() -> Result<()> {
-    play(&Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?.with_deputy())
-}
+//! The control of `make faults WHAT=deputy`: see `support::rig`.
 
 #[cfg(feature = "sabotage")]
 mod slow {
+    use anyhow::Result;
+    use support::rig::Plan;
     use support::sidecar::Lock;
 
-    use super::*;
+    use crate::fixture::BINARY;
+    use crate::load::play;
 
     /// An isolated leader sends a dismissal that never arrives.
     #[test]

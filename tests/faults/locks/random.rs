@@ -1,6 +1,6 @@
 //! Clients use 50 names while the rig breaks sidecars and their store: see `support::rig::Load`.
 //!
-//! `make faults-locks LOCK=postgres DURATION=10m` is the long run. It writes its report to `target/faults-locks`.
+//! `make faults WHAT=locks LOCK=postgres DURATION=10m` is the long run.
 
 use std::time::Duration;
 
@@ -33,12 +33,6 @@ fn on_a_file_no_kill_freeze_or_stop_gives_a_name_two_holders() -> Result<()> {
 fn control_without_the_wait_for_a_session_a_name_has_two_holders() -> Result<()> {
     // The first violation ends a control, so it takes its whole time only if it fails.
     play(&Plan { sabotage: Some("no-session-wait"), duration: SOAK_TIME, ..short_run()? })
-}
-
-#[test]
-#[ignore = "`make faults-locks` runs it"]
-fn as_make_says() -> Result<()> {
-    play(&Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?.with_load(Load::NamedLocks))
 }
 
 mod soak {

@@ -1,5 +1,5 @@
 //! etcd elects another leader, and the sidecars move what they hold to new leases. So a former leader of etcd can revoke
-//! only leases that no longer count. `make test` leaves out the modules that are called `soak`.
+//! only leases that no longer count.
 
 mod crowd;
 mod random;

@@ -1,4 +1,4 @@
-//! Shards, with real sidecars and real stores. `make test` leaves out the modules that are called `soak`.
+//! Shards, with real sidecars and real stores.
 
 mod random;
 mod restarts;

@@ -1,6 +1,6 @@
 //! Owners share 120 shards while the rig breaks them, their sidecars and the store: see `support::rig::shards`.
 //!
-//! `make faults-shards LOCK=postgres DURATION=10m` is the long run. It writes its report to `target/faults-shards`.
+//! `make faults WHAT=shards LOCK=postgres DURATION=10m` is the long run.
 
 use std::time::Duration;
 
@@ -23,13 +23,6 @@ fn short_run() -> Result<Plan> {
 #[test]
 fn owners_that_never_say_stopped_share_no_shard_with_a_new_one_and_balance_returns() -> Result<()> {
     play(&short_run()?)
-}
-
-#[test]
-#[ignore = "`make faults-shards` runs it"]
-fn as_make_says() -> Result<()> {
-    let plan = Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?;
-    play(&plan.with_load(Load::Shards))
 }
 
 mod soak {

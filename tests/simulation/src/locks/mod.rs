@@ -3,7 +3,7 @@
 //!
 //! `plan` draws what the seed decides, and `world` plays the events. A call goes through `network` to `cluster`, which is
 //! etcd, or to `server`, which is any other store. [`Process`] and [`Rights`] judge each [`Promise`] of safety, also for the
-//! search in `tests/lock-proof`. `review`, `contest` and `shard_phases` judge progress.
+//! search in `tests/search`. `review`, `contest` and `shard_phases` judge progress.
 
 mod call;
 mod clients;

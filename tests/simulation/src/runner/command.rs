@@ -41,7 +41,7 @@ struct SimulateArguments {
     #[arg(long, value_name = "KIND")]
     lock: Option<Lock>,
     /// The fault profile. Default: all profiles of the lock, or that of the control.
-    #[arg(long, alias = "weather", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     profile: Option<FaultProfile>,
     /// Numbers of the faults to leave out of the seed's plan: 3,7-9. Shrinking prints such lists.
     #[arg(long, value_name = "NUMBERS", requires = "seed", requires = "profile")]

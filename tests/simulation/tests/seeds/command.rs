@@ -49,7 +49,7 @@ fn a_batch_prints_its_figures_and_a_single_seed_its_trace() {
         ("locks --seeds 1", ["LOCK=file\n1 seeds in 2 fault profiles", "LOCK=etcd\n", "locks taken"]),
         ("shards --seed 0 --lock file --profile storm", ["Seed 0 in storm:\n    ", "PHASE Over", "0 in 1 runs"]),
         ("locks --seed 0 --lock etcd --profile storm --whole-trace", ["p0 starts", "p0 > Call(", "0 in 1 runs"]),
-        ("--seed 3 --weather storm --whole-story", ["Seed 3 in storm:\n    ", "0 starts", "violations: 0 in 1 runs"]),
+        ("--seed 3 --profile storm --whole-story", ["Seed 3 in storm:\n    ", "0 starts", "violations: 0 in 1 runs"]),
     ] {
         let output = simulate(arguments);
         let told = text(&output.stdout);

@@ -12,7 +12,7 @@ fn number(variable: &str) -> Result<Option<u64>> {
     value.map(|text| text.parse().with_context(|| format!("{variable}={text} is not a number"))).transpose()
 }
 
-/// The seeds of `make test`, or those of this round of `make soak`. Each round has seeds of its own.
+/// The seeds of `make test-slow`, or those of this round of `make soak`. Each round has seeds of its own.
 fn seeds(in_test: u64, in_soak: u64) -> Result<Range<u64>> {
     Ok(number("BELLWETHER_SOAK")?.map_or(0..in_test, |round| round * in_soak..(round + 1) * in_soak))
 }
@@ -36,7 +36,7 @@ mod quick {
 
     use super::*;
 
-    /// How many seeds `make test` has time for in each profile. A run takes about 90 ms of a core in the dev profile.
+    /// How many seeds `make test-slow` has time for in each profile. A run takes about 90 ms of a core in the dev profile.
     const SEEDS: u64 = 20;
 
     fn elects(lock: Lock, profile: FaultProfile) -> Result<()> {
@@ -97,7 +97,7 @@ fn play_jobs(profile: FaultProfile, seeds: Range<u64>) -> Result<RunTally> {
     Ok(total)
 }
 
-/// The seeds of `make test` include those of the controls, here and in the next test.
+/// The seeds of `make test-slow` include those of the controls, here and in the next test.
 #[test]
 fn with_any_faults_a_scheduled_time_is_taken_once() -> Result<()> {
     play_jobs(FaultProfile::Storm, seeds(800, 10_000)?).map(drop)

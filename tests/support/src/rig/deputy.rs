@@ -1,4 +1,4 @@
-//! The faults of an election with a deputy: `make faults-deputy`.
+//! The faults of an election with a deputy: `make faults WHAT=deputy`.
 
 use std::time::Duration;
 

@@ -5,7 +5,7 @@
 //! the time, and one judge checks their answers: never two leaders, no broken promise, and terms only grow.
 //!
 //! [`stores`] has a scenario for each lock: `make faults LOCK=…`. Other tests bring their own.
-//! A [`Load`] adds clients of named locks, or owners of [`shards`], to any scenario: `make faults-locks`, `make faults-shards`.
+//! A [`Load`] adds clients of named locks, or owners of [`shards`], to any scenario: `make faults WHAT=locks` or `shards`.
 //!
 //! Every run prints its seed. `BELLWETHER_FAULTS_SEED=<n>` repeats its order of faults.
 

@@ -114,7 +114,8 @@ impl Plan {
         let locks = Lock::ALL.map(|lock| lock.to_string()).join(", ");
         let lock = lock.parse().map_err(|_unknown| anyhow!("LOCK={lock} is not a lock; the locks are: {locks}"))?;
         let only = variable("ONLY").map(|names| names.split(',').map(|name| name.trim().to_owned()).collect());
-        Ok(Self {
+        let what = variable("WHAT").unwrap_or_else(|| "election".to_owned());
+        let plan = Self {
             // A build can replace the program during a long run. A copy is safe from that.
             binary: env::var_os("BELLWETHER_BIN").map_or_else(|| binary.into(), PathBuf::from),
             duration: variable("DURATION").map_or(Ok(SOAK_TIME), |text| duration_of(&text))?,
@@ -122,8 +123,15 @@ impl Plan {
             only: only.unwrap_or_default(),
             has_bounds: true,
             sabotage: variable("CONTROL").map(|name| &*name.leak()),
-            folder: Some(PathBuf::from(root).join(variable("FOLDER").as_deref().unwrap_or("target/faults/short"))),
+            folder: Some(PathBuf::from(root).join("target/faults").join(&what)),
             ..Self::new(binary, lock)?.polled_fast()
+        };
+        Ok(match what.as_str() {
+            "election" => plan,
+            "deputy" => plan.with_deputy(),
+            "locks" => plan.with_load(Load::NamedLocks),
+            "shards" => plan.with_load(Load::Shards),
+            _ => bail!("WHAT={what} has no faults: choose election, deputy, locks or shards"),
         })
     }
 
@@ -136,14 +144,14 @@ impl Plan {
     pub(super) fn command(&self) -> String {
         let only = if self.only.is_empty() { String::new() } else { format!(" ONLY='{}'", self.only.join(",")) };
         let control = self.sabotage.map(|name| format!(" CONTROL={name}")).unwrap_or_default();
-        let target = match self.load {
-            None if self.has_deputy() => "faults-deputy",
-            None => "faults",
-            Some(Load::NamedLocks) => "faults-locks",
-            Some(Load::Shards | Load::LocksAndShards) => "faults-shards",
+        let what = match self.load {
+            None if self.has_deputy() => "deputy",
+            None => "election",
+            Some(Load::NamedLocks) => "locks",
+            Some(Load::Shards | Load::LocksAndShards) => "shards",
         };
         format!(
-            "make {target} LOCK={} DURATION={}s SEED={}{only}{control}",
+            "make faults WHAT={what} LOCK={} DURATION={}s SEED={}{only}{control}",
             self.lock,
             self.duration.as_secs(),
             self.seed
