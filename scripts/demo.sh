@@ -8,18 +8,18 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 tools=(protoc)
-features=
 case ${1:-} in
   file) ;;
   etcd | queue) tools+=("${ETCD:-etcd}") ;;
   postgres) tools+=("${POSTGRES:-postgres}") ;;
-  lease) tools+=("${ETCD:-etcd}" "${KUBERNETES:-kubernetes}") features=support/kubernetes ;;
+  lease) tools+=("${ETCD:-etcd}" "${KUBERNETES:-kubernetes}") ;;
   *)
     echo "LOCK=${1:-} is not a lock: choose file, postgres, lease, etcd or queue" >&2
     exit 64
     ;;
 esac
 
-# Without the tests' sabotage feature, so that the demo shows the released code.
-scripts/tools.sh with protoc -- cargo build --locked --package bellwether --package demo --bins --features "$features"
+# With the features of the tests, so that `make test` compiles none of this again. Cargo adds the features that only tests ask for
+# when it builds an example. The switches of `sabotage` do nothing without a variable, which the demo's sidecars never get.
+scripts/tools.sh with protoc -- cargo build --locked --workspace --features sabotage --bin bellwether --bin demo --example shared_servers
 exec scripts/tools.sh with "${tools[@]}" -- "${CARGO_TARGET_DIR:-target}/debug/demo" --lock "$@"

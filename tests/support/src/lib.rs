@@ -12,7 +12,6 @@ pub mod amount;
 pub mod audit;
 pub mod certificates;
 pub mod check;
-#[cfg(feature = "kubernetes")]
 pub mod cluster;
 pub mod etcd;
 mod figure;
@@ -20,7 +19,6 @@ pub mod group;
 pub mod heartbeat;
 pub mod http;
 pub mod judged;
-#[cfg(feature = "kubernetes")]
 pub mod kubernetes;
 pub mod lab;
 pub mod moment;
@@ -34,9 +32,7 @@ pub mod process;
 pub mod proxy;
 pub mod random;
 pub mod released;
-#[cfg(feature = "kubernetes")]
 pub mod replicas;
-#[cfg(feature = "kubernetes")]
 pub mod rig;
 pub mod secrets;
 pub mod sidecar;

@@ -1,8 +1,6 @@
 //! Child processes that cannot outlive the tests.
 
-use std::fs;
-#[cfg(feature = "kubernetes")]
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
@@ -110,7 +108,6 @@ pub fn write_program(file: &Path, text: &str) -> Result<()> {
 ///
 /// # Errors
 /// When the file cannot be written.
-#[cfg(feature = "kubernetes")]
 pub(crate) fn logged(mut command: Command, file: &Path) -> io::Result<Command> {
     let log = File::create(file)?;
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);

@@ -18,7 +18,6 @@ mod network;
 
 pub use firewall::{BlockAction, PacketDirection, PacketPeer};
 pub use host::Host;
-#[cfg(feature = "kubernetes")]
 pub(crate) use inside::cover;
 pub use inside::{inside, outsider, possible, program_inside};
 pub use network::NetworkNamespace;

@@ -25,7 +25,6 @@ impl NetworkNamespace {
     }
 
     /// Whether both are the same network.
-    #[cfg(feature = "kubernetes")]
     pub(crate) fn is(&self, other: &Self) -> bool {
         use std::os::unix::fs::MetadataExt as _;
 

@@ -14,7 +14,6 @@ use super::SidecarOptions;
 use crate::Proxy;
 use crate::etcd::security::LOCK_KEY;
 use crate::etcd::{EtcdOptions, EtcdServer};
-#[cfg(feature = "kubernetes")]
 use crate::kubernetes::{ApiServer, Content, PodSecurity};
 use crate::postgres::{self, Postgres};
 
@@ -55,7 +54,6 @@ enum Server {
     None,
     Postgres(Box<Postgres>),
     Etcd(Box<EtcdServer>),
-    #[cfg(feature = "kubernetes")]
     Kubernetes(Box<ApiServer>),
 }
 
@@ -99,7 +97,6 @@ impl LockStore {
                 let store = store.with("--etcd-endpoints", server.endpoint());
                 Self { server: Server::Etcd(server.into()), ..store }
             }
-            #[cfg(feature = "kubernetes")]
             Lock::Lease => {
                 let server = ApiServer::start()?;
                 let store = store.with("--kubeconfig", server.admin_kubeconfig().display());
@@ -107,8 +104,6 @@ impl LockStore {
                     store.with("--namespace", server.admin().create_namespace("lock", PodSecurity::Privileged)?);
                 Self { server: Server::Kubernetes(server.into()), ..store }
             }
-            #[cfg(not(feature = "kubernetes"))]
-            Lock::Lease => bail!("this program was built without the feature support/kubernetes"),
         })
     }
 
@@ -143,7 +138,6 @@ impl LockStore {
             Server::None => bail!("a file has no server"),
             Server::Postgres(server) => server.address(),
             Server::Etcd(server) => server.client_address(0).parse()?,
-            #[cfg(feature = "kubernetes")]
             Server::Kubernetes(server) => server.address(),
         };
         let proxy = Proxy::start(server)?;
@@ -200,7 +194,6 @@ impl LockStore {
                 server.sql(&format!("UPDATE bellwether SET holder = NULL WHERE election = '{election}'")).map(drop)
             }
             Server::Etcd(_) => bail!("a lock in etcd has no record"),
-            #[cfg(feature = "kubernetes")]
             Server::Kubernetes(server) => {
                 let namespace = self.arguments.last().context("the last argument is the namespace")?;
                 let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{election}");
@@ -235,7 +228,6 @@ impl LockStore {
                 let found = server.any_client().await?.get(format!("{LOCK_KEY}/locks/"), options).await?;
                 found.kvs().iter().map(|it| String::from_utf8_lossy(it.key()).into_owned()).collect()
             }
-            #[cfg(feature = "kubernetes")]
             Server::Kubernetes(server) => {
                 let path = "/apis/coordination.k8s.io/v1/leases?labelSelector=bellwether.dev/kind";
                 let list = server.admin().get(path)?.ok()?;
@@ -273,7 +265,6 @@ impl LockStore {
                 let found = client.get(name, None).await?;
                 client.put(copy, found.kvs().first().context("there is no such key")?.value(), None).await?;
             }
-            #[cfg(feature = "kubernetes")]
             Server::Kubernetes(server) => {
                 let namespace = self.arguments.last().context("the last argument is the namespace")?;
                 let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases");
@@ -303,7 +294,6 @@ impl LockStore {
     ///
     /// # Errors
     /// When the lock is not a Lease.
-    #[cfg(feature = "kubernetes")]
     pub fn api_server(&self) -> Result<(&ApiServer, &str)> {
         let Server::Kubernetes(server) = &self.server else { bail!("the lock is not a Lease") };
         Ok((server, self.arguments.last().context("the last argument is the namespace")?))
@@ -327,7 +317,6 @@ impl LockStore {
             Server::None => bail!("a file has no server"),
             Server::Postgres(server) => server.kill9()?,
             Server::Etcd(server) => server.kill(),
-            #[cfg(feature = "kubernetes")]
             Server::Kubernetes(server) => server.kill(),
         }
         Ok(())
@@ -344,9 +333,7 @@ impl LockStore {
             (Server::Postgres(server), false) => server.thaw(),
             (Server::Etcd(server), true) => server.freeze(),
             (Server::Etcd(server), false) => server.thaw(),
-            #[cfg(feature = "kubernetes")]
             (Server::Kubernetes(server), true) => server.freeze(),
-            #[cfg(feature = "kubernetes")]
             (Server::Kubernetes(server), false) => server.thaw(),
         }
     }
@@ -360,7 +347,6 @@ impl LockStore {
             Server::None => bail!("a file has no server"),
             Server::Postgres(server) => server.restart(),
             Server::Etcd(server) => server.restart().await,
-            #[cfg(feature = "kubernetes")]
             Server::Kubernetes(server) => server.restart(),
         }
     }
