@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::cluster::network_of;
 use support::kubernetes::helm::chart;
-use support::{Moment, PollOutcome, Poller, PollerOptions, Sample, audit, released, skip};
+use support::{Moment, PollOutcome, Poller, PollerOptions, Sample, audit};
 
 use crate::rollouts::{HANDOVERS_MAX, replace_all_pods};
 use crate::scenario::{POLL_INTERVAL, Scenario};
@@ -55,22 +55,18 @@ fn a_rollout_turns_the_deputy_on_and_then_an_outage_costs_nothing_and_a_lost_lea
     cut_off_the_leader(&scenario)
 }
 
-#[test]
-fn an_upgrade_from_the_latest_release_can_turn_the_deputy_on() -> Result<()> {
-    let Some(released) = released::folder() else { return skip(released::MISSING) };
-    let mut scenario = Scenario::begin("deputy: upgrade from the latest release, on etcd")?;
-    let chart = released.join("charts/bellwether");
-    let old_values = [TWO_NODES, ["--set", "image.tag=released"]].concat();
-    scenario.install_chart(chart.to_str().context("the path is text")?, &old_values)?;
+/// Upgrades a release of the latest version, which was installed with [`TWO_NODES`].
+pub fn an_upgrade_turns_the_deputy_on(scenario: &mut Scenario) -> Result<()> {
+    scenario.title = "deputy: upgrade from the latest release, on etcd";
     scenario.kubectl(&["rollout", "status", "deployment/demo-bellwether", "--timeout=120s"])?;
     scenario.wait_for_leader(|_| true)?;
     let watching = scenario.watch(POLL_INTERVAL)?;
     scenario.upgrade(&[&["--reset-values"][..], &TWO_NODES, &WITH_DEPUTY].concat())?;
-    wait_for_deputy(&scenario)?;
+    wait_for_deputy(scenario)?;
     let handovers = scenario.judge(watching)?.takeovers.len();
     ensure!((1..=HANDOVERS_MAX).contains(&handovers), "{handovers} handovers");
     scenario.title = "deputy, 8 s: the leader's pod is cut off, on etcd";
-    cut_off_the_leader(&scenario)
+    cut_off_the_leader(scenario)
 }
 
 #[test]

@@ -19,7 +19,6 @@ mod hooks;
 mod images;
 mod injection;
 mod install;
-mod job_pods;
 mod journal;
 mod manual;
 mod namespace_admin;

@@ -24,11 +24,6 @@ fn install_as_in_the_readme(scenario: &Scenario) -> Result<()> {
     scenario.wait_for_leader(|_| true).map(drop)
 }
 
-fn with_etcd_s_node_drained(scenario: &Scenario, meanwhile: impl FnOnce() -> Result<()>) -> Result<()> {
-    let node = scenario.kubectl(&["get", "pod", ETCD, "-o", "jsonpath={.spec.nodeName}"])?;
-    with_node_drained(scenario, &node, meanwhile)
-}
-
 fn wait_for_recovery(scenario: &Scenario) -> Result<()> {
     scenario.wait_for("another pod of etcd", || Ok(scenario.kubectl(&["get", "pod", ETCD]).ok()))?;
     scenario.kubectl(&["wait", "--for=condition=Ready", "pod", ETCD, "--timeout=120s"])?;
@@ -37,24 +32,23 @@ fn wait_for_recovery(scenario: &Scenario) -> Result<()> {
     scenario.wait_for_leader(|_| true).map(drop)
 }
 
+/// One test for two releases, because a drain needs the nodes for itself.
 #[test]
-fn after_a_drain_etcd_moves_with_its_volume_and_the_election_recovers() -> Result<()> {
-    let scenario = Scenario::begin("the trial etcd's node is drained; its volume can move")?;
-    provide_volume(&scenario, &["node-1", "node-2"])?;
-    install_as_in_the_readme(&scenario)?;
-    let watching = scenario.watch(POLL_INTERVAL)?;
-    with_etcd_s_node_drained(&scenario, || wait_for_recovery(&scenario))?;
-    scenario.judge(watching).map(drop)
-}
+fn after_a_drain_the_election_recovers_when_etcd_has_moved_with_its_volume_or_its_node_is_back() -> Result<()> {
+    let moving = Scenario::begin("the trial etcd's node is drained; its volume can move")?;
+    provide_volume(&moving, &["node-1", "node-2"])?;
+    install_as_in_the_readme(&moving)?;
+    let node = moving.kubectl(&["get", "pod", ETCD, "-o", "jsonpath={.spec.nodeName}"])?;
+    let tied = Scenario::begin("the trial etcd's node is drained; its volume cannot move")?;
+    provide_volume(&tied, &[&node])?;
+    install_as_in_the_readme(&tied)?;
 
-#[test]
-fn with_a_volume_on_the_drained_node_the_election_recovers_when_the_node_is_back() -> Result<()> {
-    let scenario = Scenario::begin("the trial etcd's node is drained; its volume cannot move")?;
-    provide_volume(&scenario, &["node-1"])?;
-    install_as_in_the_readme(&scenario)?;
-    let watching = scenario.watch(POLL_INTERVAL)?;
-    let nobody_leads = || Ok(leader(scenario.client(), &scenario.namespace)?.is_none().then_some(()));
-    with_etcd_s_node_drained(&scenario, || scenario.wait_for("no leader", nobody_leads))?;
-    wait_for_recovery(&scenario)?;
-    scenario.judge(watching).map(drop)
+    let (of_moving, of_tied) = (moving.watch(POLL_INTERVAL)?, tied.watch(POLL_INTERVAL)?);
+    with_node_drained(&moving, &node, || {
+        wait_for_recovery(&moving)?;
+        tied.wait_for("no leader", || Ok(leader(tied.client(), &tied.namespace)?.is_none().then_some(())))
+    })?;
+    wait_for_recovery(&tied)?;
+    moving.judge(of_moving)?;
+    tied.judge(of_tied).map(drop)
 }

@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use support::kubernetes::helm::HelmOutput;
 use support::{released, skip};
 
+use crate::deputy::{TWO_NODES, an_upgrade_turns_the_deputy_on};
 use crate::rollouts::HANDOVERS_MAX;
 use crate::scenario::{POLL_INTERVAL, Scenario};
 
@@ -12,12 +13,14 @@ fn an_upgrade_from_the_latest_release_and_its_rollback_never_have_two_leaders() 
     let Some(released) = released::folder() else { return skip(released::MISSING) };
     let mut scenario = Scenario::begin("upgrade from the latest release, with its image pinned")?;
     let chart = released.join("charts/bellwether");
-    scenario.install_chart(chart.to_str().context("the path is text")?, &["--set", "image.tag=released"])?;
+    let values = [TWO_NODES, ["--set", "image.tag=released"]].concat();
+    scenario.install_chart(chart.to_str().context("the path is text")?, &values)?;
     replaces_the_leader(&scenario, |it| it.upgrade(&["--reuse-values", "--set", "podAnnotations.chart=new"]))?;
     scenario.title = "upgrade from the latest release";
     replaces_the_leader(&scenario, |it| it.upgrade(&["--reuse-values", "--set", "image.tag="]))?;
     scenario.title = "rollback to the latest release";
-    replaces_the_leader(&scenario, |it| it.helm(&["rollback", "demo", "1", "--wait"]))
+    replaces_the_leader(&scenario, |it| it.helm(&["rollback", "demo", "1", "--wait"]))?;
+    an_upgrade_turns_the_deputy_on(&mut scenario)
 }
 
 fn replaces_the_leader(scenario: &Scenario, rollout: fn(&Scenario) -> Result<HelmOutput>) -> Result<()> {
