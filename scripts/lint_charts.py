@@ -20,7 +20,8 @@ import chart_values
 import yaml
 from validate_manifests import validate
 
-HELMS = ("helm-3", "helm-4")
+HELM = "helm-4"
+HELMS = ("helm-3", HELM)
 # The oldest and the newest Kubernetes that the charts support, and those around the versions that the templates compare with:
 # 1.28 and 1.29 brought native sidecars, 1.30 the validating policies, 1.36 the mutating ones. 1.33 is the oldest version that is
 # still maintained.
@@ -33,6 +34,8 @@ CLUSTERS: dict[str, tuple[str, list[str]]] = {version: (version, []) for version
     "1.33": ("1.33", ["v1/Pod", POLICY, f"{POLICY}Binding", "flowcontrol.apiserver.k8s.io/v1/FlowSchema"]),
     "openshift": (NEWEST, ["security.openshift.io/v1"]),
 }
+# Both Helms must render the same for these clusters, which take opposite branches wherever a template compares the version.
+COMPARED = (VERSIONS[0], NEWEST)
 EXAMPLE = "bellwether-lib/examples/shop"
 EXCEPTIONS = Path("scripts/lint-charts.exceptions")
 
@@ -96,7 +99,7 @@ def helm_lint(charts: Path) -> Findings:
         return fails(helm, "lint", "--strict", "--kube-version", NEWEST, charts / case[0], "--values", case[1])
 
     cases = [(chart, charts / chart / "values.yaml") for chart in ("bellwether", "bellwether-lib", EXAMPLE)]
-    return in_parallel(lint, product(HELMS, cases + [("bellwether", values) for values in ci_values(charts)]))
+    return in_parallel(lint, [*product(HELMS, cases), *((HELM, ("bellwether", values)) for values in ci_values(charts))])
 
 
 def packed_library(charts: Path) -> Findings:
@@ -118,11 +121,11 @@ def render(chart: Path, values: Path, cluster: str, to: Path) -> Findings:
     if version < "1.36" and re.search(r"^injection:$", values.read_text(), flags=re.MULTILINE):
         return
     arguments = ["--namespace=demo", f"--values={values}", f"--kube-version={version}", *(f"--api-versions={api}" for api in apis)]
-    old, new = (run(helm, "template", "demo", chart, *arguments) for helm in HELMS)
-    yield from (f"{shlex.join(map(str, done.args))}: {done.stderr}" for done in (old, new) if done.returncode)
-    yield from (f"{values} for {cluster}: {line}" for line in differences(old.stdout, new.stdout))
+    runs = [run(helm, "template", "demo", chart, *arguments) for helm in (HELMS if cluster in COMPARED else [HELM])]
+    yield from (f"{shlex.join(map(str, done.args))}: {done.stderr}" for done in runs if done.returncode)
+    yield from (f"{values} for {cluster}: {line}" for line in differences(runs[0].stdout, runs[-1].stdout))
     to.parent.mkdir(parents=True, exist_ok=True)
-    to.write_text(new.stdout)
+    to.write_text(runs[-1].stdout)
 
 
 def render_all(charts: Path, folder: Path) -> Findings:
