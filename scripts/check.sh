@@ -5,4 +5,4 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 cargo fmt --all --check
 cargo clippy --workspace --all-targets --locked --features sabotage --quiet -- -D warnings
-BELLWETHER_SEEDS=25 BELLWETHER_TRIALS=5 scripts/test.sh --part quick "$@"
+BELLWETHER_SEEDS=5 BELLWETHER_TRIALS=5 scripts/test.sh --part check "$@"

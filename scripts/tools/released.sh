@@ -9,13 +9,13 @@ readonly oldest_release=40be6a8
 # A commit whose test programs in tests/clients/actors use all four calls of the libraries of that release.
 readonly actors_for_oldest_release=65568a45
 
-# fill_release COMMIT COMMIT_OF_ACTORS FOLDER
+# fill_release FOLDER COMMIT COMMIT_OF_ACTORS
 #
 # Uses the crates that were compiled for the tests. For that it needs their target folder, their profile and their
 # features. An example gets the features of the dev-dependencies, and does not replace today's program. The core gets another
 # profile: with the same version and profile, cargo would take today's crates for those of the release.
 fill_release() {
-  local commit=$1 actors=$2 folder=$3 source=$3/source target=${CARGO_TARGET_DIR:-$root/target}
+  local folder=$1 commit=$2 actors=$3 source=$1/source target=${CARGO_TARGET_DIR:-$root/target}
   if ! git -C "$root" cat-file -e "$commit^{commit}" 2>/dev/null; then
     say "scripts/tools.sh: this clone has no commit $commit, an earlier release: fetch the whole history"
     return 1
@@ -33,13 +33,10 @@ fill_release() {
     git -C "$root" archive "$actors" tests/clients/actors | tar -x -C "$folder"
 }
 
-fill_released() {
-  fill_release "$latest_release" "$latest_release" "$1" && mkdir "$1/oldest" &&
-    fill_release "$oldest_release" "$actors_for_oldest_release" "$1/oldest"
-}
-
 find_released() {
   local found=${BELLWETHER_RELEASED:-}
-  [[ -n $found ]] || found=$(cached "released-$latest_release-$oldest_release" fill_released) || return 1
+  [[ -n $found ]] || found=$(cached "released-$latest_release" fill_release "$latest_release" "$latest_release") || return 1
   printf '%s\n' "$found"
 }
+
+find_oldest_release() { cached "released-$oldest_release" fill_release "$oldest_release" "$actors_for_oldest_release"; }

@@ -40,15 +40,15 @@ macro_rules! scenarios {
         $(
             #[test]
             fn $name() -> Result<()> {
-                play_today(stringify!($name))
+                play_today(SCENARIOS, stringify!($name))
             }
         )+
     };
 }
 
 /// One after the other, so that fewer processes run at once.
-fn play_today(scenario: &str) -> Result<()> {
-    let (_, rows) = SCENARIOS.iter().find(|(name, _)| *name == scenario).context("there is no such scenario")?;
+fn play_today(scenarios: &[(&str, &[Row])], scenario: &str) -> Result<()> {
+    let (_, rows) = scenarios.iter().find(|(name, _)| *name == scenario).context("there is no such scenario")?;
     play(scenario, rows, AS_WRITTEN)?;
     play(scenario, rows, WITH_THE_DOUBLE)
 }
@@ -60,9 +60,8 @@ scenarios! {
             End(A), Returns(A), Works(RivalB)];
         Once, Long: [Works(A), Skips(B), End(A), Returns(A), JobIs("ended", Some(0))];
     }
-    a_lock_names_its_process_if_the_sidecar_can_show_it {
+    a_lock_names_its_process {
         Lock, Long: [NewPackage, NewSidecar, Works(A), IsShownAsHolder(A)];
-        Lock, Long: [OldSidecar, Works(A), NotLogged(A, "pid"), End(A), Returns(A), Works(RivalA)];
     }
     an_error_of_the_work_is_passed_on_and_the_right_is_given_back {
         Leadership | Lock, Long: [Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
@@ -158,8 +157,6 @@ scenarios! {
             JobIs("ended", Some(0)), SidecarExits(B)];
         Once, Long: [NewSidecar, Works(A), Terminate(A), IsValid(A), End(A), Returns(A), Restart(A),
             JobIs("ended", Some(0))];
-        // That sidecar does not wait for the job, so the package reports the end to the next one.
-        Once, Long: [OldSidecar, Works(A), Terminate(A), End(A), Restart(A), Returns(A), JobIs("ended", Some(0))];
     }
     a_killed_sidecar_ends_the_work {
         Leadership | Lock, Short: [Works(A), Waits(B), Kill(A), Told(A), Lost(A), Works(B), Warned(A)];
@@ -216,20 +213,6 @@ scenarios! {
         Leadership | Lock | Once | Shards, Long: [NewPackage, NoSidecar, Options(r#"{"start_timeout_ms": 200}"#),
             Raises(A, "unavailable", ""), Logged(A, "BELLWETHER_API")];
     }
-    // The packages' own tests play a sidecar that is too old.
-    a_sidecar_of_the_oldest_release_has_all_that_a_package_needs {
-        Leadership | Lock, Long: [OldSidecar, Works(A), Waits(RivalA), End(A), Returns(A), Works(RivalA)];
-        Shards, Long: [OldSidecar, Works(A), Waits(RivalA), Cancel(A), Told(A), Cancelled(A), Works(RivalA)];
-        Once, Long: [OldSidecar, RETRY_FAILED, Works(A), End(A), Returns(A), JobIs("ended", Some(0)),
-            WarnedOnce(A, "retry_failed")];
-        Leadership, Long: [OldSidecar, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA),
-            WarnedOnce(A, "outcome")];
-    }
-    a_package_of_the_oldest_release_works_with_this_sidecar {
-        Leadership | Lock, Long: [OldPackage, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
-        Shards, Long: [OldPackage, Works(A), Terminate(A), Told(A), Works(RivalB)];
-        Once, Long: [OldPackage, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
-    }
     a_package_of_the_latest_release_works_with_this_sidecar {
         Leadership | Lock, Long: [LatestPackage, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
         Leadership | Shards, Long: [LatestPackage, Works(A), Terminate(A), Told(A), Works(RivalB)];
@@ -256,8 +239,6 @@ scenarios! {
             HeedSignal(A), Works(RivalB), IsValid(A)];
         Shards, Short: [NewPackage, TWO_SHARDS, Options(r#"{"stop_within_ms": 3000}"#), WorksOn(A, 2), IgnoreSignal(A),
             Works(RivalB), Told(A), OutlastsARest(A), WarnedOnce(A, LATE)];
-        Shards, Short: [OldPackage, TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB), Told(A), IsValid(A),
-            WarnedOnce(A, LATE)];
     }
     a_move_waits_for_work_that_outlasts_its_answer {
         Shards, Short: [NewPackage, NewSidecar, TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Waits(RivalB), Told(A),
@@ -266,9 +247,6 @@ scenarios! {
     a_slow_shard_delays_no_other_and_is_never_reported_as_stopped {
         Shards, Long: [NewPackage, NewSidecar, FOUR_SHARDS, WorksOn(A, 4), IgnoreSignal(A), Waits(RivalB), Told(A),
             Told(A), HeedOnce(A), Works(RivalB), OutlastsARest(RivalB), HeedOnce(A), Works(RivalB)];
-        // That sidecar cannot be told which shard is slow, so both wait.
-        Shards, Long: [OldSidecar, FOUR_SHARDS, WorksOn(A, 4), IgnoreSignal(A), Waits(RivalB), Told(A), Told(A),
-            HeedOnce(A), OutlastsARest(A), Waits(RivalB), HeedOnce(A), WorksOn(RivalB, 2), WarnedOnce(A, "upgrade")];
     }
     a_cancelled_member_hands_over_each_finished_shard_and_keeps_only_the_one_that_hangs {
         Shards, Short: [NewPackage, NewSidecar, Options(r#"{"of": 3}"#), STOP_AT_ONCE, WorksOn(A, 3), IgnoreSignal(A),
@@ -387,5 +365,34 @@ mod soak {
     #[test]
     fn the_packages_of_the_latest_release_pass_the_table() -> Result<()> {
         play_all(WITH_THE_LATEST_PACKAGE)
+    }
+
+    mod oldest_release {
+        use super::super::*;
+
+        scenarios! {
+            // The packages' own tests play a sidecar that is too old.
+            a_sidecar_of_the_oldest_release_has_all_that_a_package_needs {
+                Leadership | Lock, Long: [OldSidecar, Works(A), Waits(RivalA), End(A), Returns(A), Works(RivalA)];
+                Lock, Long: [OldSidecar, Works(A), NotLogged(A, "pid"), End(A), Returns(A), Works(RivalA)];
+                Shards, Long: [OldSidecar, Works(A), Waits(RivalA), Cancel(A), Told(A), Cancelled(A), Works(RivalA)];
+                Once, Long: [OldSidecar, RETRY_FAILED, Works(A), End(A), Returns(A), JobIs("ended", Some(0)),
+                    WarnedOnce(A, "retry_failed")];
+                Leadership, Long: [OldSidecar, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA),
+                    WarnedOnce(A, "outcome")];
+                // That sidecar does not wait for the job, so the package reports the end to the next one.
+                Once, Long: [OldSidecar, Works(A), Terminate(A), End(A), Restart(A), Returns(A), JobIs("ended", Some(0))];
+                // That sidecar cannot be told which shard is slow, so both wait.
+                Shards, Long: [OldSidecar, FOUR_SHARDS, WorksOn(A, 4), IgnoreSignal(A), Waits(RivalB), Told(A), Told(A),
+                    HeedOnce(A), OutlastsARest(A), Waits(RivalB), HeedOnce(A), WorksOn(RivalB, 2), WarnedOnce(A, "upgrade")];
+            }
+            a_package_of_the_oldest_release_works_with_this_sidecar {
+                Leadership | Lock, Long: [OldPackage, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
+                Shards, Long: [OldPackage, Works(A), Terminate(A), Told(A), Works(RivalB)];
+                Once, Long: [OldPackage, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
+                Shards, Short: [OldPackage, TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB), Told(A), IsValid(A),
+                    WarnedOnce(A, LATE)];
+            }
+        }
     }
 }

@@ -61,7 +61,9 @@ pub fn cases(rows: &[Row], version: Version) -> impl Iterator<Item = (Kind, Timi
 pub fn play(scenario: &str, rows: &[Row], version: Version) -> Result<()> {
     let cases: Vec<_> = cases(rows, version).collect();
     let needs = |step| cases.iter().any(|(_, _, steps)| steps.contains(&step));
-    if RELEASES.into_iter().any(needs) && released::program().is_none() {
+    let lacks_latest = (needs(Step::LatestSidecar) || needs(Step::LatestPackage)) && released::folder().is_none();
+    let lacks_oldest = (needs(Step::OldSidecar) || needs(Step::OldPackage)) && released::oldest_folder().is_none();
+    if lacks_latest || lacks_oldest {
         return skip(released::MISSING);
     }
     let server = needs(Step::InEtcd).then(|| block_on(EtcdServer::start_with(EtcdOptions::fast()))).transpose()?;

@@ -17,7 +17,7 @@ use support::{Moment, Proxy, Random, wait_until};
 use crate::fixture::BINARY;
 use crate::group::{EVERY, JobSettings, MACHINE_FAULTS, MACHINES, MachineFault, ScheduledTime};
 
-/// The duration in a round of `make soak`. In `make test` there is one scheduled time.
+/// The duration in a round of `make soak`. In `make test-slow` there is one scheduled time.
 const SOAK_TIME: Duration = Duration::from_secs(30);
 /// Groups of machines that run in parallel, one of each kind.
 const GROUPS: usize = 4;

@@ -214,7 +214,7 @@ fn the_claim_names_the_process_and_its_program_but_no_argument() -> Result<()> {
     Ok(())
 }
 
-mod slow {
+mod soak {
     use support::released;
 
     use super::*;

@@ -19,7 +19,7 @@ use crate::witness::{SigtermBehaviour, hook, lives, overlaps, witness};
 
 type Rig = support::rig::Rig<Commands>;
 
-/// How many strikes `make test` has time for.
+/// How many strikes `make test-slow` has time for.
 const TRIALS: usize = 5;
 /// The same for a round of `make soak`.
 const SOAK_TRIALS: usize = 500;

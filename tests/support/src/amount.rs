@@ -1,14 +1,14 @@
 //! How often tests repeat something: trials, failovers, seeds.
 //!
-//! `make test` has time for a limited number. `make soak` repeats the long part in rounds, and puts the number of the
-//! round in `BELLWETHER_SOAK`.
+//! `make test` and `make test-slow` have time for a limited number. `make soak` repeats the long part in rounds, and
+//! puts the number of the round in `BELLWETHER_SOAK`.
 
 use std::env;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
-/// The round of `make soak`, counted from 0; `None` in `make test`.
+/// The round of `make soak`, counted from 0; otherwise `None`.
 ///
 /// # Errors
 /// When the variable is no number.
@@ -16,7 +16,7 @@ pub fn soak_round() -> Result<Option<u64>> {
     number("BELLWETHER_SOAK")
 }
 
-/// How many trials a test does: `test` in `make test`, `soak` in each round of `make soak`, or `BELLWETHER_TRIALS` if
+/// How many trials a test does: usually `test`, `soak` in each round of `make soak`, or `BELLWETHER_TRIALS` if
 /// it is set.
 ///
 /// # Errors
