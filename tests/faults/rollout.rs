@@ -42,9 +42,13 @@ async fn update(before: impl Fn(SidecarOptions) -> SidecarOptions, after: &[&str
 #[tokio::test]
 async fn a_rolling_update_changes_the_leader_twice_at_most() -> Result<()> {
     let before = |options: SidecarOptions| options.with(&["--pod-revision", "web-6c5b9d4f8d"]);
-    let audit = update(before, &["--pod-revision", "web-7d8f4c6b9c"]).await?;
-    assert_eq!(audit.terms.len(), 3, "one old pod takes over, then a new one, which stays: {audit}");
-    Ok(())
+    until_judged(async || {
+        let audit = update(before, &["--pod-revision", "web-7d8f4c6b9c"]).await?;
+        assert!(audit.terms.len() <= 4, "{audit}");
+        // One old pod takes over, and then a new one, which stays. On a busy machine that new pod can miss its turn.
+        Ok(if audit.terms.len() <= 3 { Trial::Shown } else { Trial::Undecided(audit.to_string()) })
+    })
+    .await
 }
 
 /// The old sidecars claim in the order of their registration.

@@ -9,7 +9,7 @@ use support::{Sidecar, SidecarOptions, wait_for, wait_for_value};
 
 use crate::admission::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates};
 use crate::fixture::SHORT_VALIDITY;
-use crate::rights::{complaints, rule_in};
+use crate::rights::{rule_in, wait_for_complaints};
 
 /// The account, the election and the Lease have the same name.
 pub const NAME: &str = "demo-bellwether";
@@ -111,12 +111,10 @@ fn with_rbac_jobs_a_scheduled_run_starts_once_under_the_policy() -> Result<()> {
 #[test]
 fn without_the_rights_on_the_lease_nobody_leads_and_the_log_names_the_rule() -> Result<()> {
     let fixture = LeaseFixture::with(ApiServer::shared()?, &[ACCOUNT_FILE])?;
-    let (mut sidecar, _token) = fixture.sidecar("web-0", &["--pod-label", "off"])?;
-    wait_for("the missing right is logged", || Ok(!complaints(&mut sidecar, "lease")?.is_empty()))?;
+    let (sidecar, _token) = fixture.sidecar("web-0", &["--pod-label", "off"])?;
+    let complaint = wait_for_complaints(&sidecar, "lease", 1)?;
     ensure!(sidecar.status()?["not_leading_reason"] == "api_server_refuses", "{}", sidecar.status()?);
-    let complaints = complaints(&mut sidecar, "lease")?;
-    let [complaint] = complaints.as_slice() else { anyhow::bail!("{complaints:#?}") };
-    fixture.server.admin().grant(&fixture.namespace, NAME, &format!("[{}]", rule_in(complaint)?))?;
+    fixture.server.admin().grant(&fixture.namespace, NAME, &format!("[{}]", rule_in(&complaint)?))?;
     sidecar.wait_for(|status, _| status == 200)?;
     Ok(())
 }

@@ -3,15 +3,15 @@
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use support::check::Checked;
-use support::{Sidecar, wait_for};
+use support::{Sidecar, wait_for, wait_for_value};
 
-use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY};
+use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, TERM};
 
 const PODS: &str = "{apiGroups: [''], resources: [pods], verbs: [get, list, watch, patch]}";
 const EVENTS: &str = "{apiGroups: [''], resources: [events], verbs: [create]}";
 
 /// The lines of a sidecar's log that say that a right is missing for this operation.
-pub fn complaints(sidecar: &mut Sidecar, operation: &str) -> Result<Vec<String>> {
+fn complaints(sidecar: &Sidecar, operation: &str) -> Result<Vec<String>> {
     let mut complaints = Vec::new();
     for line in sidecar.log() {
         let line: Value = serde_json::from_str(&line).with_context(|| format!("not JSON: {line}"))?;
@@ -22,6 +22,15 @@ pub fn complaints(sidecar: &mut Sidecar, operation: &str) -> Result<Vec<String>>
         }
     }
     Ok(complaints)
+}
+
+/// Waits for this many complaints, checks that there are no more, and returns the last. A metric can show a failure
+/// before its line has arrived.
+pub fn wait_for_complaints(sidecar: &Sidecar, operation: &str, times: usize) -> Result<String> {
+    let all = || complaints(sidecar, operation);
+    let mut complaints = wait_for_value("the missing right is logged", all, |all| all.len() >= times)?;
+    ensure!(complaints.len() == times, "logged {} times: {complaints:#?}", complaints.len());
+    complaints.pop().context("no complaint was expected")
 }
 
 /// The rule that a complaint contains, word for word.
@@ -59,9 +68,7 @@ impl MissingRight {
         let before = fixture.errors("web-1", operation, "forbidden")?;
         wait_for("the sidecar tries again", || Ok(fixture.errors("web-1", operation, "forbidden")? >= before + 2.0))?;
         fixture.wait_until_synced("web-1", false)?;
-        let complaints = complaints(fixture.sidecar("web-1")?, operation)?;
-        ensure!(complaints.len() == times, "logged {} times: {complaints:#?}", complaints.len());
-        let complaint = complaints.into_iter().next_back().context("the number of complaints was checked before")?;
+        let complaint = wait_for_complaints(fixture.sidecar("web-1")?, operation, times)?;
         let place = format!("give the pod's service account a Role in namespace {}", fixture.namespace);
         ensure!(complaint.contains("the pod's label may be wrong"), "{complaint}");
         // The flags need not name the namespace. If only the kubeconfig does, the complaint cannot name it.
@@ -106,6 +113,9 @@ async fn without_patch_each_loss_of_the_right_is_logged() -> Result<()> {
     let refused = missing.fixture.sidecar("web-1")?.metric("bellwether_label_patches_total{result=\"forbidden\"}")?;
     ensure!(refused >= Some(2.0), "{refused:?}");
     missing.grant_and_check(&complaint)?;
+    // The first loss lasts until the refused patch of the predecessor's pod has succeeded too.
+    let term = missing.fixture.pod("web-1")?.annotation(TERM).map(str::to_owned);
+    missing.fixture.wait_for_pod("web-0", REPAIR_TIMEOUT, |pod| pod.annotation(TERM) == term.as_deref())?;
     let without = format!("[{}, {EVENTS}]", PODS.replace(", patch", ""));
     missing.fixture.grant(&without)?;
     missing.fixture.label("web-1", ROLE, None)?;
@@ -121,11 +131,10 @@ async fn without_the_right_to_create_events_the_label_is_right_and_the_events_co
     fixture.wait_until_settled()?;
     wait_for("the sidecar tries again", || Ok(fixture.errors("web-0", "event", "forbidden")? >= 3.0))?;
     fixture.wait_until_synced("web-0", true)?;
-    let complaints = complaints(fixture.sidecar("web-0")?, "event")?;
-    let [complaint] = complaints.as_slice() else { anyhow::bail!("{complaints:#?}") };
+    let complaint = wait_for_complaints(fixture.sidecar("web-0")?, "event", 1)?;
     ensure!(complaint.contains("events are not created"), "{complaint}");
     ensure!(fixture.admin().events(&fixture.namespace)?.is_empty());
-    let rules = format!("[{PODS}, {}]", rule_in(complaint)?);
+    let rules = format!("[{PODS}, {}]", rule_in(&complaint)?);
     fixture.grant(&rules)?;
     wait_for("the event", || Ok(fixture.admin().events(&fixture.namespace)?.len() == 1))
 }

@@ -8,7 +8,7 @@ use support::{Moment, wait_for};
 
 use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, RULES, SHORT_VALIDITY};
 use crate::gate::{Gate, GateAction, GateRequest, leader_behind_a_gate};
-use crate::rights::complaints;
+use crate::rights::wait_for_complaints;
 
 /// Edits the role label of the leader's pod by hand and waits until it is repaired.
 fn repaired(fixture: &PodFixture, edit: Option<&str>) -> Result<()> {
@@ -35,7 +35,7 @@ async fn without_the_right_to_watch_manual_edits_and_other_leaders_are_found_by_
     fixture.sidecar("web-0")?.wait_for_log("a right is missing")?;
     repaired(&fixture, None)?;
     fixture.false_leader_is_corrected("false-leader")?;
-    ensure!(complaints(fixture.sidecar("web-0")?, "watch")?.len() == 1);
+    wait_for_complaints(fixture.sidecar("web-0")?, "watch", 1)?;
     ensure!(
         fixture.sidecar("web-0")?.metric("bellwether_label_synced")? == Some(0.0),
         "the label counts as right, although edits are not reported"

@@ -134,9 +134,10 @@ fn a_password_comes_from_any_source_and_is_never_shown() -> Result<()> {
 
     let in_url = bare_sidecar("url").with_env("BELLWETHER_POSTGRES_URL", &url.replace('@', &format!(":{PASSWORD}@")));
     let in_url = leading(in_url.with(&["--log-level", "debug"]))?;
+    in_url.wait_for_log("public.bellwether")?;
     let shown =
         [in_url.log().concat(), in_url.stdout().concat(), in_url.status()?.to_string(), in_url.metrics()?].concat();
-    assert!(shown.contains("public.bellwether") && !shown.contains(PASSWORD), "{shown}");
+    assert!(!shown.contains(PASSWORD), "{shown}");
     Ok(())
 }
 

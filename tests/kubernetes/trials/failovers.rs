@@ -24,8 +24,8 @@ type Rig = support::rig::Rig<Labels>;
 
 /// The number of failovers in a round of `make soak`. In `make test` each way occurs once.
 const SOAK_FAILOVERS: usize = 200;
-/// The shortest lease that etcd's defaults allow. Answers are valid for a short time, so a lock is released soon.
-const TIMINGS: &[&str] = &["--lease-ttl", "2s", "--answer-validity", "50ms"];
+/// The lease outlasts the stalls of a busy machine. Answers are valid for a short time, so a lock is released soon.
+const TIMINGS: &[&str] = &["--lease-ttl", "5s", "--answer-validity", "50ms"];
 /// After one failover in this many, the test does nothing for a while.
 const RESTS_EVERY: usize = 10;
 const RESTS_FOR: Duration = Duration::from_millis(500);

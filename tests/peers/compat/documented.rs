@@ -65,7 +65,7 @@ async fn the_settings_for_slow_clients_cover_five_seconds_and_end_the_warning() 
     let compat = "leader-elector";
     let warned =
         CompatSidecar::start(&PodSettings { compat, args: &args, env: &[("BELLWETHER_IDENTITY", "a")] }, &etcd)?;
-    assert!(warned.log()?.contains("polls every P seconds"), "{}", warned.log()?);
+    support::wait_for("the warning", || Ok(warned.log()?.contains("polls every P seconds")))?;
     let env = [("BELLWETHER_LEASE_TTL", "30s"), ("BELLWETHER_ANSWER_VALIDITY", "5s"), ("BELLWETHER_IDENTITY", "b")];
     let settled = CompatSidecar::start(&PodSettings { compat, args: &args, env: &env }, &etcd)?;
     let timings = settled.get("/status")?.json()["timings"].clone();
