@@ -18,8 +18,9 @@ POSTGRES ?= postgres
 # The lock of `make demo`, `make simulate` and `make faults`: file, postgres, lease, etcd, queue. Empty: a file for the demo, etcd for
 # the others. The simulation of locks and shards then plays each store.
 LOCK ?=
-# More arguments for the tests: `make test ARGS='--lib election'`.
+# ARGS chooses tests: `make test ARGS='--lib election'`. RUN has other options of `cargo nextest run`: `RUN=--no-capture`.
 ARGS ?=
+RUN ?=
 # What the demo plays unattended: kill, pause, resign, term, etcd-restart, shards. Empty: the demo takes key presses.
 SCENARIO ?=
 # How long `make faults` starts new trials, and `make soak` new rounds: 90s, 10m, 1h. SEED is the seed that a run of `make faults`
@@ -78,7 +79,7 @@ help: ## Show this help
 	@printf '           LOCK=file|postgres|lease|etcd|queue (demo, simulate, faults)  POSTGRES=postgres|postgres-13…17 (demo, test, soak, faults)\n'
 	@printf '           SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors|deputies|slow|drains|year LEAVE_OUT=… (simulate)\n'
 	@printf '           WHAT=… CONTROL=… (simulate, faults, search)\n'
-	@printf '           ARGS=… (demo, check, test, bench, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
+	@printf '           ARGS=… (demo, check, test, bench, simulate, mutants)  RUN=--no-capture (test, soak)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
 	@printf '\nMissing tools are fetched, and kept in ~/.cache/bellwether.\n'
 
 # Without LOCK the demo needs no server, unless it is told to restart one, to have a deputy, or which etcd to use.
@@ -102,13 +103,13 @@ check: ## Run the quick checks in five minutes: formatting, clippy, tests of the
 	@$(WITH) protoc -- scripts/check.sh $(ARGS)
 
 .PHONY: test
-test: ## Run the main tests, against a real etcd, PostgreSQL and API server; the last line is the total. ARGS also selects slow tests
+test: ## Test the main job with a real etcd, PostgreSQL and API server, and each addition once. ARGS also selects slow tests
 	@$(SERVERS) scripts/test.sh $(or $(ARGS),--part main)
 
 # The tests of etcd's restarts also run on 3.6, which stops differently from Debian's 3.4.
 ETCD_RESTARTS = binary(etcd) & test(restart) | test(/^(etcd_gone|members)::/)
 .PHONY: test-slow
-test-slow: ## Run the other tests: real Kubernetes nodes, chart upgrades, client packages, examples, failovers of the stores
+test-slow: ## Run all other tests: unit tests, the simulation, the additions, the client packages, real Kubernetes nodes
 	@$(if $(ARGS),,ETCD=etcd-3.6 scripts/test.sh --test etcd --test faults -E '$(ETCD_RESTARTS)')
 	@$(SERVERS) scripts/test.sh $(or $(ARGS),--part slow)
 
@@ -130,7 +131,7 @@ same-behaviour: ## Prove a refactoring of the core: all simulated runs must equa
 
 .PHONY: search
 search: WHAT = deputy
-search: ## Search all states of a small model of the deputy, or of WHAT=locks (ONLY=failover: one bound; CONTROL=free-when-sent)
+search: ## Search all states of a small model of the deputy, or of WHAT=locks (ONLY=failover: one bound; or CONTROL=free-when-sent)
 	@cargo run --quiet --locked --profile simulate --package search $(if $(CONTROL),--features sabotage) -- '$(WHAT)' \
 	  $(if $(ONLY),--only '$(ONLY)') $(if $(CONTROL),--control '$(CONTROL)')
 

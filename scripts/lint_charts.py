@@ -34,8 +34,8 @@ CLUSTERS: dict[str, tuple[str, list[str]]] = {version: (version, []) for version
     "1.33": ("1.33", ["v1/Pod", POLICY, f"{POLICY}Binding", "flowcontrol.apiserver.k8s.io/v1/FlowSchema"]),
     "openshift": (NEWEST, ["security.openshift.io/v1"]),
 }
-# Both Helms must render the same for these clusters, which take opposite branches wherever a template compares the version.
-COMPARED = (VERSIONS[0], NEWEST)
+# Both Helms must render the same for these clusters, which differ most: the oldest, and the newest with an API of its own.
+COMPARED = (VERSIONS[0], "openshift")
 EXAMPLE = "bellwether-lib/examples/shop"
 EXCEPTIONS = Path("scripts/lint-charts.exceptions")
 

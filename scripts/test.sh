@@ -20,7 +20,7 @@ unset "${!PG@}"
 
 part=any
 if [[ ${1:-} == --part ]]; then
-  part=$2
+  part=${2:?--part needs a name}
   shift 2
 fi
 lists=no
@@ -121,7 +121,7 @@ nodes() {
   # Without arguments it says whether this machine can run a cluster.
   if ! why=$(with_tools "$helpers/cluster" 2>&1); then
     why=${why#*Error: }
-    why="no real nodes: ${why%%$'\n'*}" awk '{ print $NF "\t" ENVIRON["why"] }' "$work/scenarios" >>"$SKIPPED_TESTS"
+    why="no real nodes: ${why%%$'\n'*}" awk '{ print $0 "\t" ENVIRON["why"] }' "$work/scenarios" >>"$SKIPPED_TESTS"
     return
   fi
   # The bounds of `make soak` are those of the shipped program. A debug build can take 50 ms more for a handover.
@@ -139,11 +139,20 @@ if [[ $selections -eq 0 && $lists == no ]]; then
   needed=$(scripts/test_table.py tools "$part")
   in_background with_tools true
 fi
-list "$profile" "$@" >"$work/tests"
+list "$profile" "$@" >"$work/tests" || {
+  code=$?
+  # The exit code of wrong usage.
+  if [[ $code -eq 2 ]]; then echo "The arguments only choose tests. Other options of nextest go into RUN, as in RUN=--no-capture." >&2; fi
+  exit "$code"
+}
 list "$node_profile" --cargo-quiet "$@" >"$work/scenarios"
 if [[ $lists == yes ]]; then
   cat "$work"/{tests,scenarios}
   exit
+fi
+if [[ ! -s $work/tests && ! -s $work/scenarios ]]; then
+  echo "No test matches. The tests in modules named soak run only with: make soak ONLY=NAME" >&2
+  exit 1
 fi
 if [[ $selections -eq 0 ]]; then
   cat "$work"/{tests,scenarios} | scripts/test_table.py verify "$part"

@@ -3,8 +3,8 @@
 
   test_report.py SKIPS JUNIT…
 
-A line of SKIPS has the name of a test, a tab and the reason. The variable ALLOWED_SKIPS can name a file with the only reasons
-that are allowed. The exit code is 0 only if a test has passed, none has failed, and all skips are allowed.
+A line of SKIPS has a test's program and name, a tab and the reason. The variable ALLOWED_SKIPS can name a file with the only
+reasons that are allowed. The exit code is 0 only if a test has passed, none has failed, and all skips are allowed.
 """
 
 import os
@@ -69,7 +69,7 @@ def main(skips_file: str, *reports: str) -> bool:
     # nextest counts a test that has skipped itself as passed.
     skipped = set().union(*skips.values())
     failed = sum(test.has_failed for test in tests)
-    passed = sum(not test.has_failed and test.name not in skipped for test in tests)
+    passed = sum(not test.has_failed and f"{test.program} {test.name}" not in skipped for test in tests)
     if not passed and not failed:
         print("no test has shown anything")
     print(f"{passed} passed, {failed} failed, {len(skipped)} skipped")

@@ -114,7 +114,7 @@ impl Plan {
         let locks = Lock::ALL.map(|lock| lock.to_string()).join(", ");
         let lock = lock.parse().map_err(|_unknown| anyhow!("LOCK={lock} is not a lock; the locks are: {locks}"))?;
         let only = variable("ONLY").map(|names| names.split(',').map(|name| name.trim().to_owned()).collect());
-        let what = variable("WHAT").unwrap_or_else(|| "election".to_owned());
+        let what = variable("WHAT");
         let plan = Self {
             // A build can replace the program during a long run. A copy is safe from that.
             binary: env::var_os("BELLWETHER_BIN").map_or_else(|| binary.into(), PathBuf::from),
@@ -123,15 +123,15 @@ impl Plan {
             only: only.unwrap_or_default(),
             has_bounds: true,
             sabotage: variable("CONTROL").map(|name| &*name.leak()),
-            folder: Some(PathBuf::from(root).join("target/faults").join(&what)),
+            folder: Some(PathBuf::from(root).join("target/faults").join(what.as_deref().unwrap_or("soak"))),
             ..Self::new(binary, lock)?.polled_fast()
         };
-        Ok(match what.as_str() {
+        Ok(match what.as_deref().unwrap_or("election") {
             "election" => plan,
             "deputy" => plan.with_deputy(),
             "locks" => plan.with_load(Load::NamedLocks),
             "shards" => plan.with_load(Load::Shards),
-            _ => bail!("WHAT={what} has no faults: choose election, deputy, locks or shards"),
+            other => bail!("WHAT={other} has no faults: choose election, deputy, locks or shards"),
         })
     }
 

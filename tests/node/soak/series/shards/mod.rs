@@ -68,7 +68,7 @@ fn change_the_replicas(scenario: &Scenario) -> Result<()> {
 #[test]
 fn the_alert_is_silent_in_a_rollout_and_fires_without_owners_also_after_a_restart() -> Result<()> {
     let Ok(promtool) = tools::program("promtool") else {
-        return skip("no promtool: run `scripts/tools.sh with lint -- make soak …`");
+        return skip("not installed: promtool");
     };
     let scenario = Scenario::begin("the alert for shards")?.with_a_lease();
     let mut release = Release::install(&scenario)?;
