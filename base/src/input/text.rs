@@ -5,7 +5,7 @@
 //! * From names that identify the lock (election, namespace, lock key, the Lease's name) nothing is removed: such
 //!   characters are refused, and so is a comment.
 //! * Commands are used unchanged.
-//! * From a password, one newline at the end is removed.
+//! * From a password, the newlines at the end are removed.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -65,10 +65,10 @@ pub fn whole_number<T: FromStr>(text: &str) -> Option<T> {
     text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// The password without the newline that an editor or `echo` puts at its end.
+/// The password without the newlines that an editor or `echo` puts at its end.
 #[must_use]
 pub fn password_of(text: &str) -> &str {
-    text.strip_suffix('\n').map_or(text, |line| line.strip_suffix('\r').unwrap_or(line))
+    text.trim_end_matches(['\r', '\n'])
 }
 
 /// The value for an error. Possible secrets are hidden: a password in a URL, or the content of a file instead of its
@@ -156,8 +156,8 @@ mod tests {
     }
 
     #[test]
-    fn a_password_loses_one_newline_and_no_more() {
-        for (text, password) in [("p", "p"), ("p\n", "p"), ("p\r\n", "p"), ("p\n\n", "p\n"), (" \"p\" ", " \"p\" ")] {
+    fn a_password_loses_its_last_newlines_and_no_more() {
+        for (text, password) in [("p", "p"), ("p\n", "p"), ("p\r\n", "p"), ("p\n\n", "p"), (" \"p\" ", " \"p\" ")] {
             assert_eq!(password_of(text), password, "{text:?}");
         }
     }

@@ -62,14 +62,14 @@ pub enum PasswordSource {
     Given(String),
 }
 
-/// Reads a password from a file: all of its text, except one newline at the end.
+/// Reads a password from a file: all of its text, except a byte-order mark and the line endings at its end.
 ///
 /// # Errors
 /// When the file is unreadable, larger than 1 MiB, not UTF-8 or empty.
 pub fn read_password(path: &Path) -> Result<String, FileFault> {
     let text = String::from_utf8(files::read(path)?)
         .map_err(|_why| FileFault::whole("is not UTF-8; a password for etcd is text"))?;
-    match password_of(&text) {
+    match password_of(text.trim_start_matches('\u{feff}')) {
         "" => Err(FileFault::whole("is empty; write the password into it")),
         password => Ok(password.to_owned()),
     }

@@ -37,7 +37,7 @@ flags! {
         /// variable BELLWETHER_ETCD_PASSWORD. No flag takes the password itself, because every user of the machine can
         /// read command lines
         etcd_user: Flag<String> = Takes::text("NAME"),
-        /// The file with the password of --etcd-user. One trailing newline is ignored
+        /// The file with the password of --etcd-user. Trailing newlines are ignored
         etcd_password_file: Flag<PathBuf> = Takes::path("FILE"),
     }
 }

@@ -39,7 +39,7 @@ flags! {
         /// parameter schema names the schema of Bellwether's table. The URL may contain a password only if you pass it
         /// as an environment variable [default: from PGHOST, PGDATABASE, PGUSER and psql's other environment variables]
         postgres_url: Flag<String> = Takes::text("URL"),
-        /// The file with the PostgreSQL password. One trailing newline is ignored [default: the password from
+        /// The file with the PostgreSQL password. Trailing newlines are ignored [default: the password from
         /// PGPASSWORD, PGPASSFILE or ~/.pgpass]
         postgres_password_file: Flag<PathBuf> = Takes::path("FILE"),
     }
