@@ -77,7 +77,7 @@ struct ProbedRun {
 }
 
 impl ProbedRun {
-    /// Probes until the judgement changes. No text names the target, because a command or a query can contain a secret.
+    /// Probes until the judgement changes.
     async fn judge(&mut self) -> CommandHealth {
         loop {
             sleep(self.probe_at.since(clock::now().boot)).await;

@@ -98,17 +98,15 @@ pub enum ProbeTarget {
     },
 }
 
+/// It leaves out a command and a query, because they can contain a secret.
 impl fmt::Display for ProbeTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let without_query = |path: &str| path.split_once('?').map_or(path.to_owned(), |(path, _)| format!("{path}?…"));
         match self {
-            Self::Http { host, path } => write!(f, "http://{host}{path}"),
-            Self::Unix { socket, path } => write!(f, "unix:{}?path={path}", socket.display()),
+            Self::Http { host, path } => write!(f, "http://{host}{}", without_query(path)),
+            Self::Unix { socket, path } => write!(f, "unix:{}?path={}", socket.display(), without_query(path)),
             Self::Tcp(host) => write!(f, "tcp://{host}"),
-            Self::Exec(command) => write!(f, "exec:{command}"),
-            Self::Program { program, arguments } => {
-                let words: serde_json::Value = [program].into_iter().chain(arguments).map(String::as_str).collect();
-                write!(f, "exec:{words}")
-            }
+            Self::Exec(_) | Self::Program { .. } => f.write_str("exec:…"),
             Self::File { path, max_age: None } => write!(f, "file:{}", path.display()),
             Self::File { path, max_age: Some(age) } => {
                 write!(f, "file:{}?max-age={}", path.display(), HumanDuration(*age))

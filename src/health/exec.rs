@@ -36,9 +36,12 @@ impl CommandRunner {
     /// nothing more can be said.
     pub(super) async fn run_program(&mut self, program: &str, arguments: &[String]) -> Result<(), ProbeFailure> {
         ensure_none_hangs(&mut self.runs)?;
+        // A whole command line in the place of the program can contain a secret.
+        let name =
+            program.split_once(char::is_whitespace).map_or(program.to_owned(), |(first, _)| format!("{first} …"));
         let group = Arc::new(
             ProcessGroup::start(program, arguments)
-                .map_err(|error| ProbeFailure::Unhealthy(format!("{program} cannot be started: {error}")))?,
+                .map_err(|error| ProbeFailure::Unhealthy(format!("{name} cannot be started: {error}")))?,
         );
         let _kill_when_dropped = KillOnDrop(Arc::clone(&group));
         self.runs.spawn_blocking(move || group.wait());

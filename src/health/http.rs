@@ -19,7 +19,7 @@ pub(super) async fn get(
     path: &str,
 ) -> Result<(), ProbeFailure> {
     let request = http_client::request(Method::GET, host, path)
-        .map_err(|error| ProbeFailure::Unhealthy(format!("{path} cannot be requested: {error}")))?;
+        .map_err(|error| ProbeFailure::Unhealthy(format!("the path cannot be requested: {error}")))?;
     let response = http_client::exchange(stream, request, BODY_BYTES_MAX)
         .await
         .map_err(|error| ProbeFailure::Unhealthy(format!("did not answer in HTTP/1.1: {error}")))?;

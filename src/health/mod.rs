@@ -176,7 +176,6 @@ async fn judge(config: &ProbeConfig, prober: &mut Prober, reports: &mpsc::Sender
         }
         let judgement = health_tracker.record_answer(ended, answer.is_ok() || Protection::NoHealthGate.is_off());
         is_healthy = judgement.map_or(is_healthy, |judgement| judgement == AppHealth::Healthy);
-        // The cause leaves out the probe's target, because a command or a query can contain a secret.
         let cause = answer.as_ref().err().filter(|_| !is_healthy).map(|failure| Arc::from(failure.to_string()));
         if cause.is_some() && cause != reported_cause {
             reported_cause.clone_from(&cause);

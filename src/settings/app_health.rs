@@ -77,7 +77,8 @@ pub(super) fn parse_health(
     let probed = [pod.is_none().then_some(&*flags.app_health), command.map(|it| &*it.health.command_health)];
     let targets = probed.map(|flag| {
         let (flag, text) = flag.zip(flag.and_then(target_text))?;
-        Some(faults.parsed(flag, text, |text| parse_target(text, Path::new(SHELL).exists())))
+        // The fault does not repeat the text, because a command or a query can contain a secret.
+        Some(parse_target(text, Path::new(SHELL).exists()).map_err(|why| faults.refuse(&[flag], &why)).ok())
     });
     if command.is_none() && environment.has_command_health && !environment.has_term {
         faults.warn("BELLWETHER_COMMAND_HEALTH: has an effect only on bellwether exec".into());
@@ -248,8 +249,7 @@ fn parse_option<'a>(rest: &'a str, name: &'static str) -> Result<(&'a str, Optio
     let Some((path, option)) = rest.split_once('?') else { return Ok((rest, None)) };
     match option.split_once('=') {
         Some((given, value)) if given == name => Ok((path, Some(value))),
-        Some((given, _)) => Err(format!("has the unknown option {given:?}; the only one is {name}").into()),
-        None => Err(format!("has the unknown option {option:?}; the only one is {name}").into()),
+        Some(_) | None => Err(format!("has an unknown option; the only one is {name}").into()),
     }
 }
 

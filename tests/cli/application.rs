@@ -29,7 +29,7 @@ fn all_probe_errors_are_reported_at_once_with_their_sources() {
     assert_eq!(
         faults(&run_with(&[&MINIMAL[..], &more].concat(), &environment)),
         [
-            "--app-health: \"ftp://x\" is none of http://, tcp://, unix:, exec:, file: and pod; write for example \
+            "--app-health: is none of http://, tcp://, unix:, exec:, file: and pod; write for example \
              http://localhost:8080/healthz",
             "--app-health-interval: 50ms is out of range; choose 100ms to 1h (set by BELLWETHER_APP_HEALTH_INTERVAL)",
             "--app-health-timeout: \"soon\" is not a duration; write for example 15s, 500ms or 1m30s",
