@@ -241,6 +241,13 @@ paths:
           schema:
             enum: [returned, failed, cancelled]
             default: returned
+        - name: exited
+          in: query
+          description: >-
+            Send the request again with this parameter when the process exits after its work has `returned`. The leader then switches
+            over to a standby on which an owner waits. Sidecars of 0.5.0 and older respond with 400.
+          schema:
+            const: true
       responses:
         '204':
           description: The owner no longer has leadership, or never had it.
@@ -1929,7 +1936,8 @@ components:
             `present` while this replica has a worker, which is a process that holds or waits for leadership through `/leader?owner=ID`.
             The other values say how the last worker ended; `vanished` means that it stopped sending requests. Missing until there has
             been a worker. `command_failing` means that this replica leads, and the command of `bellwether exec` keeps failing.
-          enum: [present, returned, failed, cancelled, vanished, command_failing]
+            `hook_failing` means that it leads, and its `--on-lead` hook has not succeeded since its last failure.
+          enum: [present, returned, failed, cancelled, vanished, command_failing, hook_failing]
         deputy: &deputy
           type: object
           description: >-
@@ -1962,6 +1970,7 @@ components:
             - etcd_unreachable
             - identity_taken
             - lock_held
+            - silent_holder
             - lock_without_lease
             - lock_free
             - key_deleted
@@ -1991,6 +2000,11 @@ components:
             - server_changed
             - lease_raised
             - null
+        blocked:
+          type: string
+          description: >-
+            Present if this candidate cannot lead until a person acts, with the cause and the fix. The cause can differ from
+            `not_leading`, which is only the nearest reason.
         candidates:
           type: array
           description: >-

@@ -333,6 +333,10 @@ spec:
           max by (namespace, election, pod) (bellwether_state{state="starting",namespace="NAMESPACE",election="WORKLOAD"}) == 1
           or
           max by (namespace, election, pod) (bellwether_not_leading{reason=~"identity_taken|other_lock",namespace="NAMESPACE",election="WORKLOAD"}) == 1
+          or
+          max by (namespace, election, pod) (bellwether_blocked{namespace="NAMESPACE",election="WORKLOAD"}) == 1
+          and on (namespace, election)
+          bellwether_leading{namespace="NAMESPACE",election="WORKLOAD"} == 1
         for: 5m
         labels:
           severity: warning

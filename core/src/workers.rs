@@ -5,9 +5,10 @@
 
 use std::time::Duration;
 
-use strum::IntoStaticStr;
+use strum::{IntoStaticStr, VariantArray};
 
 use crate::locks::Owner;
+use crate::named::Named as _;
 use crate::time::Instant;
 
 /// How long a leader may be without a worker, and how long owners must wait until they count as one. A server replaces
@@ -30,8 +31,29 @@ pub enum Worker {
     Lost(WorkerLoss),
 }
 
+impl Worker {
+    /// The field `worker` of `/status`.
+    #[must_use]
+    pub fn name(self) -> Option<&'static str> {
+        match self {
+            Self::Unknown => None,
+            Self::Present => Some("present"),
+            Self::Returned => Some("returned"),
+            Self::Lost(loss) => Some(loss.as_str()),
+        }
+    }
+
+    /// Reads that field. A word of a later version counts as a failure.
+    #[must_use]
+    pub fn named(name: Option<&str>) -> Self {
+        let lost = WorkerLoss::VARIANTS.iter().copied().map(Self::Lost);
+        let mut all = [Self::Unknown, Self::Present, Self::Returned].into_iter().chain(lost);
+        all.find(|worker| worker.name() == name).unwrap_or(Self::Lost(WorkerLoss::Failed))
+    }
+}
+
 /// How the last worker has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, IntoStaticStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub enum WorkerLoss {
     /// It has reported that its work failed.
@@ -42,6 +64,8 @@ pub enum WorkerLoss {
     Vanished,
     /// It is the command of `bellwether exec`, which fails after each restart.
     CommandFailing,
+    /// The hook `--on-lead` has failed in an earlier term, and has not succeeded since.
+    HookFailing,
 }
 
 /// What the election must know about the workers.
@@ -113,6 +137,14 @@ impl Workers {
         self.left = Some((owner.clone(), now.after(PAUSE_MAX)));
         self.absent.worker = loss.map_or(Worker::Returned, Worker::Lost);
         self.lost_at = loss.map(|_| self.lost_at.unwrap_or(now));
+    }
+
+    /// The process of this owner exits. If its work was the last to return, no loop will begin that work again.
+    pub fn on_exit(&mut self, owner: &Owner, now: Instant) {
+        self.advance(now);
+        if self.absent.worker == Worker::Returned && self.left.as_ref().is_some_and(|(left, _)| left == owner) {
+            self.absent.worker = Worker::Unknown;
+        }
     }
 
     /// An owner that did not act has said that it no longer waits. Its own poll may still be open.

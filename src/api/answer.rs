@@ -19,7 +19,6 @@ use crate::survey::{LockWait, StoreReading};
 use crate::time::{ClockReading, Instant, WallTime};
 use crate::timestamps::{millis, seconds};
 use crate::timings::Timings;
-use crate::workers::Worker;
 
 /// The view at one moment. Everything that an answer says about leading comes from here, so that status line, headers
 /// and body cannot contradict each other.
@@ -221,6 +220,9 @@ pub(super) struct StatusBody<'a> {
     part: &'static str,
     not_leading: Option<String>,
     not_leading_reason: Option<&'static str>,
+    /// Left out unless a person must act before this sidecar can lead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    blocked: Option<String>,
     candidates: Vec<CandidateBody<'a>>,
     /// Left out if the candidates are not counted. Then `candidates` has only the leader and the candidates that claim
     /// first.
@@ -273,12 +275,8 @@ impl<'a> StatusBody<'a> {
             uses_locks,
             deputy: (view.deputy.is_some() || (view.lead.is_some() && info.timings.promise().is_some()))
                 .then(|| DeputyBody::of(view.deputy.as_ref())),
-            worker: match view.worker {
-                Worker::Unknown => None,
-                Worker::Present => Some("present"),
-                Worker::Returned => Some("returned"),
-                Worker::Lost(loss) => Some(loss.as_str()),
-            },
+            worker: view.worker.name(),
+            blocked: view.ability.blocked().map(NotLeading::sentence),
             lock: info.record.as_ref().map(|(lock, _)| *lock),
             record: info.record.as_ref().map(|(_, place)| place.as_str()),
             part: match info.part {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::{self, SetUsize};
+use nix::unistd::{AccessFlags, access};
 use nix::{libc, setsockopt_impl};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
@@ -115,12 +116,34 @@ impl fmt::Display for Listener {
 /// # Errors
 /// When it cannot be bound. The message names `flag`, which set the address.
 pub async fn listen_on(address: SocketAddr, flag: &'static str) -> Result<TcpListener, HttpError> {
-    bind_when_free(address).await.map_err(|source| HttpError::Bind {
-        flag,
-        address: address.to_string(),
-        remedy: remedy(&source),
-        source,
-    })
+    bind_when_free(address).await.map_err(|source| bind_error(flag, address, source))
+}
+
+/// Finds out whether a sidecar could listen on this address. It creates and removes no socket file.
+///
+/// # Errors
+/// When it could not. The message names `flag`, which set the address.
+pub async fn try_address(listen: &HttpListen, flag: &'static str) -> Result<(), HttpError> {
+    let tried = match listen {
+        HttpListen::Tcp(address) => bind_tcp(*address, TcpSocket::new_v6).await.map(drop),
+        HttpListen::TcpIfAvailable(address) => match bind_tcp(*address, TcpSocket::new_v6).await {
+            Err(error) if !is_missing_address(&error) => Err(error),
+            Ok(_) | Err(_) => Ok(()),
+        },
+        HttpListen::Unix(path) if fs::symlink_metadata(path).is_ok_and(|file| !file.file_type().is_socket()) => {
+            return Err(HttpError::NotASocket(path.clone()));
+        }
+        HttpListen::Unix(path) if UnixStream::connect(path).await.is_ok() => Err(io::ErrorKind::AddrInUse.into()),
+        HttpListen::Unix(path) => {
+            let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+            access(folder, AccessFlags::W_OK | AccessFlags::X_OK).map_err(Into::into)
+        }
+    };
+    tried.map_err(|source| bind_error(flag, listen, source))
+}
+
+fn bind_error(flag: &'static str, address: impl fmt::Display, source: io::Error) -> HttpError {
+    HttpError::Bind { flag, address: address.to_string(), remedy: remedy(&source), source }
 }
 
 async fn bind_when_free(address: SocketAddr) -> io::Result<TcpListener> {
@@ -216,7 +239,7 @@ fn remove_stale(path: &Path) -> Result<(), HttpError> {
 }
 
 fn unix_bind_error(path: &Path, source: io::Error) -> HttpError {
-    HttpError::Bind { flag: "--http", address: format!("unix:{}", path.display()), remedy: remedy(&source), source }
+    bind_error("--http", format_args!("unix:{}", path.display()), source)
 }
 
 fn is_missing_address(error: &io::Error) -> bool {

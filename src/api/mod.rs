@@ -54,7 +54,7 @@ pub use self::error::HttpError;
 pub use self::info::SidecarInfo;
 pub use self::limits::{Limits, REQUEST_HEAD_BYTES_MAX};
 use self::listener::Listener;
-pub use self::listener::listen_on;
+pub use self::listener::{listen_on, try_address};
 pub use self::promises::{AnswerGuard, Promises, ReleaseHold};
 pub use self::push_slots::{PUSH_SLOTS_MAX, raise_open_file_limit};
 pub use self::rollout_probe::RolloutProbe;

@@ -80,6 +80,13 @@ pub struct ExecFlags {
     command: CommandFlags,
 }
 
+#[derive(Debug, Error)]
+#[error("{name}: {why}")]
+pub(super) struct UnusableProgram {
+    name: String,
+    why: ProgramError,
+}
+
 /// Why a program cannot be executed.
 #[derive(Debug, Error)]
 enum ProgramError {
@@ -119,11 +126,14 @@ pub fn exec(flags: &ExecFlags) -> Result<Exit, Vec<ConfigFault>> {
 
 /// The program of a command. If it cannot be executed, this prints why, and returns the exit code.
 pub(super) fn program_of(command: &[OsString]) -> Result<&OsStr, Exit> {
+    find_program(command).map_err(|missing| fail(missing.why.exit(), &missing))
+}
+
+/// The same without any output.
+pub(super) fn find_program(command: &[OsString]) -> Result<&OsStr, UnusableProgram> {
     let program = command.first().map_or(OsStr::new(""), OsString::as_os_str);
-    match check_command(program, env::var_os("PATH").as_deref()) {
-        Ok(()) => Ok(program),
-        Err(why) => Err(fail(why.exit(), format!("{}: {why}", program.to_string_lossy()))),
-    }
+    let found = check_command(program, env::var_os("PATH").as_deref());
+    found.map(|()| program).map_err(|why| UnusableProgram { name: program.to_string_lossy().into_owned(), why })
 }
 
 /// Whether the program can be executed, as far as this can be checked without running it. A standby should find a fault

@@ -10,7 +10,7 @@ as not set.
 Bellwether strips spaces, newlines, a byte-order mark and one pair of quotes from around a value, because docker \
 --env-file and Secrets made from files leave them in. In --election, --namespace, --lock-key and --lease-name, such \
 characters are an error instead, as is a # next to a space, because replicas with slightly different names would each \
-elect a leader. Commands are used unchanged, and a password loses only one trailing newline."
+elect a leader. Commands are used unchanged, and a password loses only its trailing newlines."
     };
 }
 
@@ -44,9 +44,10 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use exit::Exit;
 
 use crate::input::{ConfigFault, printable, variable};
-use crate::settings::{CheckFlags, ForceReleaseFlags, NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
+use crate::settings::{ForceReleaseFlags, NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
 use crate::signals::block_sigcont;
 use crate::telemetry::outlet::wait_for_readers;
+use check::CheckArguments;
 use copy_binary::CopyBinaryFlags;
 use exec::ExecFlags;
 use guard::GuardFlags;
@@ -86,10 +87,10 @@ enum Command {
     Lock(Box<NamedLockFlags>),
     /// Test a sidecar's set-up: its settings, the store, its permissions and the health check
     ///
-    /// The command takes the flags and variables of bellwether run, and prints one line for each thing that it has tried.
-    /// It changes no election, leaves nothing in the store, and can run beside the sidecar.
-    #[command(after_help = check::AFTER_HELP)]
-    Check(Box<CheckFlags>),
+    /// The command takes the flags and variables of bellwether run, or with a command after -- those of bellwether exec. It
+    /// prints one line for each thing that it has tried. It changes no election, leaves nothing in the store, and can run beside the sidecar.
+    #[command(after_help = check::AFTER_HELP, override_usage = check::USAGE)]
+    Check(Box<CheckArguments>),
     /// Show the leader, how long it has led, and the standbys
     ///
     /// The status comes from a running sidecar, or directly from the store, where nothing is changed. If you pass

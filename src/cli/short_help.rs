@@ -63,7 +63,7 @@ const STATUS: &[Line] = &[
     ("all", "List all elections in the store, with their leaders and jobs"),
     ("watch", "Refresh the status every 2s"),
     ("output", "The output format: table or json [default: table]"),
-    ("require_leader", "Exit with 1 if there is no leader"),
+    ("require_leader", "Exit with 1 unless a leader is alive and working"),
 ];
 
 const FORCE_RELEASE: &[Line] =

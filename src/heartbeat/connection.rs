@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::error::Error as _;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
@@ -126,6 +127,7 @@ impl Connection {
         mut self,
         mut outgoing: mpsc::Receiver<Message>,
         events: &mpsc::Sender<HeartbeatEvent>,
+        is_idle: &AtomicBool,
         event_of: impl Fn(Message) -> Option<HeartbeatEvent>,
     ) -> Result<Infallible, End> {
         loop {
@@ -139,12 +141,14 @@ impl Connection {
                 Some(()) = silence => return Err(End::Silent),
             };
             match message {
-                Message::Receipt => {
+                Message::Receipt { .. } => {
                     self.receipt_by = self.receipt_by.map(|_| clock::now().boot.after(RECEIPT_TIMEOUT));
                     continue;
                 }
                 Message::Leader(_) => self.receipt_by = None,
-                Message::Standby(StandbyMessage::Offer(_)) => self.send(&Message::Receipt).await?,
+                Message::Standby(StandbyMessage::Offer(_)) => {
+                    self.send(&Message::Receipt { is_idle: is_idle.load(Ordering::Relaxed) }).await?;
+                }
                 Message::Standby(StandbyMessage::Promise { .. }) => {}
             }
             events.send(event_of(message).ok_or(End::Invalid)?).await.map_err(|_stopped| End::Closed)?;

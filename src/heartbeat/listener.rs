@@ -68,7 +68,7 @@ async fn check(mut connection: Connection, proven: mpsc::Sender<Proven>, refusal
     match timeout(OFFER_TIMEOUT, connection.receive()).await {
         Ok(Ok(Message::Standby(StandbyMessage::Offer(offer)))) => _ = proven.send((connection, offer)).await,
         Ok(
-            Ok(Message::Standby(StandbyMessage::Promise { .. }) | Message::Leader(_) | Message::Receipt)
+            Ok(Message::Standby(StandbyMessage::Promise { .. }) | Message::Leader(_) | Message::Receipt { .. })
             | Err(End::Invalid | End::TooFast),
         ) => {
             refusals.count(Refusal::Invalid);

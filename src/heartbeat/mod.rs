@@ -11,6 +11,7 @@ mod wire;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ring::digest::{SHA256, digest};
 use tokio::net::TcpListener;
@@ -68,9 +69,9 @@ impl Link {
         match (self, message) {
             (Self::Caller(id), Message::Standby(message)) => Some(HeartbeatEvent::Heard(id, message)),
             (Self::Dial(id), Message::Leader(ping)) => Some(HeartbeatEvent::Pinged(id, ping)),
-            (Self::Caller(_), Message::Leader(_)) | (Self::Dial(_), Message::Standby(_)) | (_, Message::Receipt) => {
-                None
-            }
+            (Self::Caller(_), Message::Leader(_))
+            | (Self::Dial(_), Message::Standby(_))
+            | (_, Message::Receipt { .. }) => None,
         }
     }
 
@@ -93,6 +94,7 @@ pub struct Heartbeat {
     /// The ends of connections that this side has closed, because they were stuck.
     stuck: Vec<HeartbeatEvent>,
     callers: u64,
+    is_idle: Arc<AtomicBool>,
 }
 
 impl Heartbeat {
@@ -102,7 +104,20 @@ impl Heartbeat {
         let (prove, proven) = mpsc::channel(1);
         let mut tasks = JoinSet::new();
         tasks.spawn(listener::serve(listener, Codec::new(key), prove, refusals));
-        Self { tasks, links: HashMap::new(), proven, events: mpsc::channel(CALLERS_MAX), stuck: Vec::new(), callers: 0 }
+        Self {
+            tasks,
+            links: HashMap::new(),
+            proven,
+            events: mpsc::channel(CALLERS_MAX),
+            stuck: Vec::new(),
+            callers: 0,
+            is_idle: Arc::default(),
+        }
+    }
+
+    /// Sets what the port tells `bellwether force-release`. Call this after each turn of the candidate.
+    pub fn set_idle(&self, is_idle: bool) {
+        self.is_idle.store(is_idle, Ordering::Relaxed);
     }
 
     /// Never waits.
@@ -125,9 +140,10 @@ impl Heartbeat {
         connect: impl Future<Output = Result<Connection, connection::End>> + Send + 'static,
     ) {
         let ((sender, outgoing), events) = (mpsc::channel(OUTGOING_MAX), self.events.0.clone());
+        let is_idle = Arc::clone(&self.is_idle);
         let task = self.tasks.spawn(async move {
             let Err(end) =
-                async { connect.await?.run(outgoing, &events, |message| link.event_of(message)).await }.await;
+                async { connect.await?.run(outgoing, &events, &is_idle, |message| link.event_of(message)).await }.await;
             events.send(link.end(&end.to_string())).await.ok();
         });
         self.links.insert(link, (sender, task));

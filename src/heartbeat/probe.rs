@@ -12,6 +12,8 @@ use crate::ids::{Identity, MachineId, Revision};
 pub enum PortState {
     /// The process that has published this port has responded.
     Responds,
+    /// The same, but it is a standby by now, and its work has ended.
+    Idle,
     /// The connection stays open without a response, as with a frozen process.
     Hangs,
     /// That process cannot be reached, for this reason.
@@ -35,6 +37,7 @@ pub async fn probe(peer: &Peer) -> PortState {
         timeout(RECEIPT_TIMEOUT, connection.receive()).await.map_err(|_elapsed| End::Silent)?
     };
     match exchange.await {
+        Ok(Message::Receipt { is_idle: true }) => PortState::Idle,
         Ok(_) => PortState::Responds,
         Err(End::Silent) => PortState::Hangs,
         Err(end) => PortState::Unreachable(end.to_string()),

@@ -31,7 +31,10 @@ pub(super) enum Message {
     Leader(Ping),
     Standby(StandbyMessage),
     /// The leader has read a repeated offer. It promises nothing, so the core does not see it.
-    Receipt,
+    Receipt {
+        /// The process is a standby by now, and its work has ended. An older version does not say.
+        is_idle: bool,
+    },
 }
 
 /// The bytes are not from a holder of the key.
@@ -59,7 +62,7 @@ impl Codec {
         let mut body = Vec::new();
         match message {
             Message::Leader(ping) => put_ping(&mut body, PING, ping),
-            Message::Receipt => body.put_u8(RECEIPT),
+            Message::Receipt { is_idle } => body.extend([RECEIPT, u8::from(*is_idle)]),
             Message::Standby(StandbyMessage::Promise { ping, fitness }) => {
                 put_ping(&mut body, PROMISE, ping);
                 body.put_u8(byte_of(*fitness));
@@ -126,7 +129,7 @@ fn put_ping(body: &mut Vec<u8>, kind: u8, ping: &Ping) {
 
 fn parse(kind: u8, mut fields: &[u8]) -> Option<Message> {
     if kind == RECEIPT {
-        return Some(Message::Receipt);
+        return Some(Message::Receipt { is_idle: fields.first() == Some(&1) });
     }
     if kind == OFFER {
         let (token, machine) = (Revision(fields.try_get_i64().ok()?), MachineId(fields.try_get_u64().ok()?));
@@ -172,7 +175,7 @@ mod tests {
             ping.prop_map(Message::Leader),
             offer.prop_map(Message::Standby),
             promise.prop_map(Message::Standby),
-            Just(Message::Receipt)
+            any::<bool>().prop_map(|is_idle| Message::Receipt { is_idle })
         ]
     }
 

@@ -7,7 +7,7 @@ use super::ApiAddress;
 use super::client::{ApiFlags, SIDECAR_TIMEOUT};
 use super::source::{Source, StoreSigns, refuse_unused_kubeconfig, takes_source};
 use super::wanted::WantedSidecar;
-use crate::input::{ConfigFault, Faults, Flag, StoreEnvironment, Takes, flags};
+use crate::input::{ConfigFault, Faults, Flag, Setting, StoreEnvironment, Takes, flags};
 use crate::stores::contract::{Store, SurveyScope};
 use crate::stores::settings::StoreFlags;
 
@@ -30,8 +30,8 @@ flags! {
         from: Flag<Source> = takes_source(),
         /// The output format: table or json [default: table]
         output: Flag<StatusFormat> = Takes::word("FORMAT", FORMATS).with(|it| it.short('o')),
-        /// Exit with 1 if the election has no leader, or if its leader is silent or unknown. With --all, every listed election
-        /// must have a leader [default: false]
+        /// Exit with 1 unless a leader is known to be alive, and no failure of its work is known. With --all, this must hold
+        /// for every listed election [default: false]
         require_leader: Flag<bool> = Takes::switch(),
         /// Refresh the status every 2s until you press Ctrl-C. If the output is a pipe, print the status only when it
         /// changes. JSON output has one line for each status
@@ -93,6 +93,8 @@ pub struct SidecarQuery {
 pub struct StoreQuery {
     /// With `--all`, the name of its election means nothing.
     pub store: Arc<dyn Store>,
+    /// The flags that name it, for advice.
+    pub flags: Box<StoreFlags>,
     /// Which elections.
     pub scope: SurveyScope,
     /// `--timeout`
@@ -130,7 +132,10 @@ fn parse_source(flags: &StatusFlags, faults: &mut Faults) -> Option<StatusSource
     if let Source::Store = signs.source(&flags.from, &flags.api, faults)? {
         return parse_store(flags, faults).map(StatusSource::Store);
     }
-    let (wanted, lock) = (WantedSidecar::of(lock, None), lock.lock.typed().map(str::to_owned));
+    let mut wanted = WantedSidecar::of(lock, None);
+    wanted.store_variable =
+        signs.selecting().chain([&*lock.lock]).filter(|it| it.is_set()).find_map(Setting::origin).map(str::to_owned);
+    let lock = lock.lock.typed().map(str::to_owned);
     let means_sidecar = flags.api.api.is_typed() || flags.from.is_typed();
     let otherwise = (lock.is_some() && !means_sidecar).then(|| {
         let mut of_store = Faults::default();
@@ -163,5 +168,5 @@ fn parse_store(flags: &StatusFlags, faults: &mut Faults) -> Option<StoreQuery> {
     let timeout = faults.read_or(&flags.timeout, STORE_TIMEOUT);
     let store = of_store.parse_to_read(&StoreEnvironment::read(), faults)?;
     refuse_unused_kubeconfig(&of_store, &*store, faults);
-    Some(StoreQuery { store, scope, timeout: timeout? })
+    Some(StoreQuery { store, flags: Box::new(of_store), scope, timeout: timeout? })
 }

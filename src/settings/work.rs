@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::input::{AlreadyReported, Faults, Flag, HumanDuration, Setting, Takes, flags};
+use crate::input::{AlreadyReported, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, flags};
 use crate::timings::{RELEASE_RESERVE, StopTime, Timings};
 use crate::work::{KillMode, LAST_SIGTERM_LEAD, Restart, SHELL, WorkConfig};
 
@@ -20,7 +20,7 @@ const POLICIES: [(&str, Restart); 3] =
 flags! {
     pub struct WorkFlags under "Hooks and commands on the leader" {
         /// A hook that /bin/sh runs when this replica becomes the leader, before bellwether exec starts its command. If
-        /// the hook does not exit with 0 within --hook-timeout, the replica steps down
+        /// the hook does not exit with 0 within --hook-timeout, the replica steps down, and pauses for 1s to 30s
         on_lead: Flag<String> = Takes::text("COMMAND LINE"),
         /// A hook that /bin/sh runs when this replica stops leading: after the command of bellwether exec has exited,
         /// and before the leader lock is released
@@ -40,7 +40,8 @@ flags! {
     pub struct PolicyFlags under "Hooks and commands on the leader" {
         /// Whether to restart the command when it exits by itself: never, on-failure (after an exit code other than 0)
         /// or always. If the command is not restarted, bellwether steps down and exits with the command's exit code.
-        /// If it fails after each restart, the leader hands over to a standby [default: never]
+        /// If it fails after each restart, the leader hands over to a standby. With always, exit code 0 within 1s
+        /// counts as a failure [default: never]
         restart: Flag<Restart> = Takes::word("POLICY", POLICIES),
         /// Which processes get the signal of a planned stop, and forwarded signals: group (the command's process group)
         /// or mixed (only the command). Choose mixed for a program that waits for its child processes, such as a Celery
@@ -73,6 +74,14 @@ pub struct CommandFlags {
     /// The command to run only while this replica is the leader, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND", help_heading = "Arguments")]
     pub command: Vec<OsString>,
+}
+
+impl CommandFlags {
+    /// The flags that only `bellwether exec` has.
+    #[must_use]
+    pub fn settings(&self) -> Vec<&Setting> {
+        [self.policy.settings(), self.health.settings()].concat()
+    }
 }
 
 /// Parses the work, and how much time it has to end.

@@ -220,6 +220,9 @@ impl Process {
         self.election.inquire(now);
         let candidate = self.election.candidate();
         self.suspicion.on_turn(now.boot, candidate.view(), candidate.record_wait());
+        if let Some(heartbeat) = &self.heartbeat {
+            heartbeat.set_idle(candidate.is_idle(now));
+        }
         if let Some(probes) = &mut self.command_probes {
             // In a pod that is being deleted, a preStop hook may close the command's port before any signal comes.
             probes.follow(self.work.is_command_in_service() && candidate.view().ends_by.is_none());

@@ -1,4 +1,4 @@
-//! Keeps a new pod unready while it cannot use its store and an older pod does the work. Kubernetes then stops the
+//! Keeps a new pod unready while it cannot use its store, or is blocked, and an older pod does the work. Kubernetes then stops the
 //! rollout, instead of replacing the last pod that can lead.
 //!
 //! The gate opens when a harmless test of the store succeeds, or when there is nothing to protect. It never closes
@@ -16,7 +16,7 @@ use super::state_dir::{ReadyMark, StateDir};
 use crate::api::Shared;
 use crate::backoff::Backoff;
 use crate::clock;
-use crate::election::NotLeading;
+use crate::election::{NotLeading, StoreContact};
 use crate::input::HumanDuration;
 use crate::pod::{LabelConfig, OtherRevisions, PodLabelConfig, TemplateRevision};
 use crate::stores::contract::{CheckRequest, Store};
@@ -145,11 +145,13 @@ impl RolloutGate {
     }
 
     async fn store_failure(&self) -> Option<String> {
-        let failure = self.store.check_access(&self.request).await.first_failure();
-        // The test needs only one of etcd's endpoints, but the election compares all of them.
-        let of_election =
-            || self.shared.views().borrow().second_lock.clone().filter(|why| *why == NotLeading::SeveralClusters);
-        failure.or_else(|| of_election().map(|why| why.sentence()))
+        if let Some(failure) = self.store.check_access(&self.request).await.first_failure() {
+            return Some(failure);
+        }
+        // The candidate knows more than the test, but only after its own first response.
+        let mut views = self.shared.views();
+        timeout(STORE_TIMEOUT, views.wait_for(|view| view.contact != StoreContact::Connecting)).await.ok();
+        views.borrow().ability.blocked().map(NotLeading::sentence)
     }
 }
 

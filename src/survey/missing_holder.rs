@@ -56,7 +56,7 @@ async fn find_missing_holder(label: &LabelConfig, reader: &StoreReader) -> Optio
         let cause = format!("{cause} (a pod that was deleted by force, or with its node, may still run)");
         let wait =
             LockWait { remaining_s: Some(remaining()?.as_secs()), ..LockWait::for_silent(&holder, clock::now().wall)? };
-        return Some(wait.sentences_with(cause, &label.pod.kubectl_exec()).join("; "));
+        return Some(wait.sentences_with(cause, &label.pod.kubectl_exec(), "").join("; "));
     }
     None
 }

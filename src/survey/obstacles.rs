@@ -1,4 +1,4 @@
-//! Warning events about faults that keep this sidecar from leading until a person acts. The log reports each fault at once.
+//! Warning events about a sidecar that is blocked, and about work that has stopped. The log reports each fault at once.
 //! An event comes only when the fault has lasted.
 
 use std::sync::Arc;
@@ -9,16 +9,17 @@ use tokio::time::{sleep, timeout};
 
 use super::reader::StoreReader;
 use crate::driver::ElectionConfig;
-use crate::election::etcd::CallErrorKind;
-use crate::election::{EndpointHealth, NotLeading, StoreContact, View};
+use crate::election::{Ability, NotLeading, StoreContact, View, WorkStatus};
 use crate::pod::NOTE_BYTES_MAX;
 
 /// A restart or a failover of a store takes less, and so does a new Role until it is in force.
 const STORE_DELAY: Duration = Duration::from_secs(20);
 /// The trial etcd is installed with the sidecars, and may wait for its image and its volume. Helm waits five minutes.
 const TRIAL_ETCD_START_TIMEOUT: Duration = Duration::from_mins(3);
-/// An application that has crashed once is healthy again within this time.
-const APPLICATION_DELAY: Duration = Duration::from_mins(1);
+/// An application that has crashed once works again within this time.
+const WORK_DELAY: Duration = Duration::from_mins(1);
+/// The first start of an application can include the pull of its image. Helm waits as long.
+const APPLICATION_START_DELAY: Duration = Duration::from_mins(5);
 /// For each request of a test of the store. A login to a distant server takes about a second.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a test of the store that has found nothing. Each test opens connections.
@@ -52,7 +53,7 @@ impl Obstacles {
         tokio::select! {
             never = self.repeat(|| self.unusable_store(), &record_event) => never,
             never = self.repeat(|| self.reset_store(), &record_event) => never,
-            never = self.repeat(|| self.unhealthy_application(), &record_event) => never,
+            never = self.repeat(|| self.stopped_work(), &record_event) => never,
         }
     }
 
@@ -77,26 +78,26 @@ impl Obstacles {
         }
         loop {
             // Reads can succeed between refused writes, so a refusal need not show all the time.
-            let refused = async {
-                self.wait_for(is_refused).await;
+            let blocked = async {
+                self.wait_for(is_blocked).await;
                 sleep(STORE_DELAY).await;
-                self.wait_for(is_refused).await
+                self.wait_for(is_blocked).await
             };
             tokio::select! {
-                _ = refused => {}
-                // Jeopardy or an unhealthy application hides a refusal, but no leader is known then.
+                _ = blocked => {}
+                // A candidate that does not claim the lock meets no refusal, so only a test finds it.
                 _ = self.wait_until_lasting(STORE_DELAY, |view| !is_connected(view) || view.leader.is_none()) => {}
             }
             let cause = self.test_store().await;
             let view = Arc::clone(&self.views.borrow());
             if !is_reset(&view)
-                && let Some(cause) = cause.or_else(|| refusal(&view).map(NotLeading::sentence))
+                && let Some(cause) = cause.or_else(|| view.ability.blocked().map(NotLeading::sentence))
             {
                 return format!("this sidecar cannot use {}: {cause}", self.me.lock().title);
             }
             sleep(RETEST_DELAY).await;
             // An election of observers never has a leader, and must not keep its store busy with tests.
-            let has_changed = |view: &View| view.leader.is_some() || !is_connected(view) || is_refused(view);
+            let has_changed = |view: &View| view.leader.is_some() || !is_connected(view) || is_blocked(view);
             timeout(REPEAT_INTERVAL, self.wait_for(has_changed)).await.ok();
         }
     }
@@ -137,17 +138,17 @@ impl Obstacles {
         })
     }
 
-    async fn unhealthy_application(&self) -> String {
-        let is_the_obstacle = |view: &View| {
-            is_connected(view) && view.leader.is_none() && matches!(view.not_leading, Some(NotLeading::AppUnhealthy(_)))
+    async fn stopped_work(&self) -> String {
+        let is_starting = |view: &View| matches!(view.ability, Ability::Waits(NotLeading::AppStarting(_)));
+        let view = tokio::select! {
+            view = self.wait_until_lasting(WORK_DELAY, |view| why_stopped(view).is_some() && !is_starting(view)) => view,
+            view = self.wait_until_lasting(APPLICATION_START_DELAY, |view| why_stopped(view).is_some()) => view,
         };
-        let view = self.wait_until_lasting(APPLICATION_DELAY, is_the_obstacle).await;
-        let why = view.not_leading.as_ref().expect("the condition requires a reason").sentence();
-        format!("nobody leads, and this replica cannot because {why}")
+        why_stopped(&view).expect("the condition requires a reason")
     }
 
     /// Returns a view with this condition, after all views have had it for this time.
-    async fn wait_until_lasting(&self, time: Duration, condition: fn(&View) -> bool) -> Arc<View> {
+    async fn wait_until_lasting(&self, time: Duration, condition: impl Fn(&View) -> bool + Copy) -> Arc<View> {
         loop {
             self.wait_for(condition).await;
             if timeout(time, self.wait_for(|view| !condition(view))).await.is_err() {
@@ -170,32 +171,19 @@ fn is_connected(view: &View) -> bool {
 }
 
 fn is_reset(view: &View) -> bool {
-    view.second_lock == Some(NotLeading::StoreReset)
+    view.ability.blocked() == Some(&NotLeading::StoreReset)
 }
 
-/// Whether the store responds, but does not let this sidecar take its part.
-fn is_refused(view: &View) -> bool {
-    use CallErrorKind::{NoSpace, PermissionDenied, Unauthenticated};
-    let refuses = |health: &_| {
-        matches!(health, &EndpointHealth::Failing { kind: NoSpace | PermissionDenied | Unauthenticated, .. })
-    };
-    refusal(view).is_some() || view.endpoints.iter().any(|endpoint| refuses(&endpoint.health))
+fn is_blocked(view: &View) -> bool {
+    view.ability.blocked().is_some()
 }
 
-/// The reason not to lead, if it is a state of the store. The test of the store does not find all of these.
-fn refusal(view: &View) -> Option<&NotLeading> {
-    view.not_leading.as_ref().filter(|why| {
-        matches!(
-            why,
-            NotLeading::ApiServerRefuses(_)
-                | NotLeading::StoreRefuses(_)
-                | NotLeading::SeveralClusters
-                | NotLeading::OtherLayout
-                | NotLeading::UnsupportedServer(_)
-                | NotLeading::EtcdCorrupt
-                | NotLeading::EtcdNoSpace
-                | NotLeading::LockWithoutLease(_)
-                | NotLeading::Coordinated
-        )
-    })
+/// A blocked candidate has its own event. An election of observers has no work.
+fn why_stopped(view: &View) -> Option<String> {
+    let WorkStatus::Stopped(cause) = view.work() else { return None };
+    match &view.ability {
+        Ability::Able => Some(cause.to_owned()),
+        Ability::Waits(why) => Some(format!("{cause}, and this replica cannot because {}", why.sentence())),
+        Ability::NotMeant(_) | Ability::Blocked(_) => None,
+    }
 }

@@ -12,7 +12,7 @@ use super::wait::LockWait;
 use crate::clock;
 use crate::election::RecordWait;
 use crate::input::HumanDuration;
-use crate::stores::contract::{LockHolder, LockState, Store, StoreError, Survey, Surveyor};
+use crate::stores::contract::{ElectionName, LockHolder, LockState, Store, StoreError, Survey, Surveyor};
 use crate::timings::Timings;
 
 /// For each server. A login to PostgreSQL and the read take about nine round trips.
@@ -64,6 +64,10 @@ impl StoreReader {
         })
     }
 
+    pub(super) fn election(&self) -> &ElectionName {
+        &self.store.description().election
+    }
+
     /// Reads the election.
     ///
     /// # Errors
@@ -76,7 +80,12 @@ impl StoreReader {
         let own_interval = self.timings.slow_keepalive_interval();
         let holder = lock.holder().map(|it| LockHolder { stated_interval: it.stated_interval.or(own_interval), ..it });
         let (now, own) = (clock::now(), *self.own_wait.borrow());
-        let for_old_record = own.filter(|own| own.is_old).and_then(|_| LockWait::for_old_record(&lock));
+        let for_old_record = own.filter(|own| own.is_old).and_then(|_| {
+            let is_missing = matches!(lock, LockState::MissingAfterFailover(_));
+            is_missing
+                .then(|| LockWait::after_server_change(self.timings.lease_ttl()))
+                .or(LockWait::for_old_record(&lock))
+        });
         let remaining_s = own.map(|own| own.ends.since(now.boot).as_secs());
         let wait = for_old_record.or_else(|| LockWait::of(&lock, holder.as_ref(), now.wall));
         let wait = wait.map(|wait| LockWait { remaining_s: wait.remaining_s.or(remaining_s), ..wait });

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::election::watch_time;
+use crate::election::{LeaderEvidence, watch_time};
 use crate::input::{HumanDuration, shell_word};
 use crate::stores::contract::{LockHolder, LockState, RenewalSign};
 use crate::time::WallTime;
@@ -65,7 +65,22 @@ impl LockWait {
     pub(super) fn for_old_record(lock: &LockState) -> Option<Self> {
         let LockState::Record { record, server, .. } = lock else { return None };
         let lease = record.longest_lease().filter(|_| record.written_on != *server)?;
-        Some(Self { reason: WaitReason::ServerChanged, lease_s: lease.as_secs(), remaining_s: None })
+        Some(Self::after_server_change(lease))
+    }
+
+    /// The wait of this length for a claim that a change of server may have lost.
+    #[must_use]
+    pub const fn after_server_change(lease: Duration) -> Self {
+        Self { reason: WaitReason::ServerChanged, lease_s: lease.as_secs(), remaining_s: None }
+    }
+
+    /// What this wait says about the leader.
+    #[must_use]
+    pub const fn evidence(&self) -> LeaderEvidence {
+        match self.reason {
+            WaitReason::SilentHolder(_) => LeaderEvidence::Silent,
+            WaitReason::ServerChanged => LeaderEvidence::Nobody,
+        }
     }
 
     pub(super) fn for_silent(holder: &LockHolder, now: WallTime) -> Option<Self> {
@@ -94,17 +109,19 @@ impl LockWait {
         }
     }
 
-    /// The cause, the length of the wait, and the way to end it if that would be faster.
+    /// The cause, the length of the wait, and the way to end it if that would be faster. That command ends with
+    /// `lock_flags`, so that it cannot take the lock of a sidecar that runs beside it.
     #[must_use]
-    pub fn sentences(&self) -> Vec<String> {
-        self.sentences_with(self.cause(), "bellwether")
+    pub fn sentences(&self, lock_flags: &str) -> Vec<String> {
+        self.sentences_with(self.cause(), "bellwether", lock_flags)
     }
 
     /// `program` is the start of the command that ends the wait.
-    pub(super) fn sentences_with(&self, cause: String, program: &str) -> Vec<String> {
+    pub(super) fn sentences_with(&self, cause: String, program: &str, lock_flags: &str) -> Vec<String> {
         let interval = Duration::from_millis(self.silence().map_or(0, |silence| silence.renewal_interval_ms));
         let left = Duration::from_secs(self.remaining_s.unwrap_or(self.lease_s));
-        let remedy = (left >= LONG_WAIT_MIN.max(watch_time(interval))).then(|| self.remedy(program));
+        let remedy = (left >= LONG_WAIT_MIN.max(watch_time(interval)))
+            .then(|| format!("{} {lock_flags}", self.remedy(program)).trim_end().to_owned());
         [cause, self.length()].into_iter().chain(remedy).collect()
     }
 

@@ -37,13 +37,13 @@ mod supervisor;
 pub(crate) use self::inheritance::prepare_child;
 use self::protocol::{Deadline, LeftoverFate};
 use self::run::{NOT_EXECUTABLE, Run, RunEvent, RunKind, THIS_PROGRAM};
-use self::sequence::{RunEnd, WorkAction, WorkPart, WorkSequence};
+use self::sequence::{RunEnd, SUCCESSFUL_RUN_MIN, WorkAction, WorkPart, WorkSequence};
 use self::service::{Service, state_after};
 use crate::clock;
 use crate::driver::ElectionConfig;
 use crate::election::{CommandState, Event};
 use crate::ids::{OpId, Term};
-use crate::input::LOCK_OWNER_VARIABLE;
+use crate::input::{HumanDuration, LOCK_OWNER_VARIABLE};
 use crate::time::{Instant, Until};
 
 pub use self::config::{KillMode, LAST_SIGTERM_LEAD, Restart, SHELL, WorkConfig};
@@ -136,7 +136,17 @@ impl ActiveWork {
     /// The part that ran has ended. Returns what the core must know of that.
     fn end_run(&mut self, now: Instant, outcome: RunEnd) -> Option<Event> {
         let outcome = std::mem::take(&mut self.service).judge(outcome);
-        let report = self.wants_command().then(|| Event::Command(state_after(outcome)));
+        let state = if self.sequence.is_too_quick(now, outcome) {
+            warn!(
+                "the command has exited with 0 within {}, which --restart always counts as a failure; if it is meant to \
+                 poll, add a sleep to it",
+                HumanDuration(SUCCESSFUL_RUN_MIN)
+            );
+            CommandState::Failed
+        } else {
+            state_after(outcome)
+        };
+        let report = self.wants_command().then_some(Event::Command(state));
         self.sequence.ended(now, outcome);
         report
     }
@@ -333,7 +343,7 @@ impl Work {
         match event {
             RunEvent::Started(pid) => {
                 info!(pid = pid.as_raw(), term = active.term.token.0, "{part} runs");
-                active.sequence.started();
+                active.sequence.started(clock::now().boot);
                 if active.wants_command() {
                     active.service = Service::Started;
                     let is_probed = self.config.as_ref().is_some_and(|config| config.is_probed);
@@ -373,6 +383,7 @@ impl Work {
             match act {
                 WorkAction::Begin(part) => self.begin(part),
                 WorkAction::Stop => self.stop_run(),
+                WorkAction::HookSucceeded => self.reports.push_back(Event::HookSucceeded),
                 WorkAction::Failed => self.reports.push_back(Event::WorkFailed { id }),
                 WorkAction::Finished(code) => {
                     self.exit_code = Some(code);

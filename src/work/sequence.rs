@@ -18,6 +18,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// so that a command that keeps failing does not count as stable.
 const STABLE_RUN_MIN: Duration = PAUSE_MAX;
 
+/// Under `--restart always`, a shorter run counts as a failure even with exit code 0. A pipeline or a wrapper script often
+/// hides the exit code of a program that could not start.
+pub(super) const SUCCESSFUL_RUN_MIN: Duration = Duration::from_secs(1);
+
 /// One part of the work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WorkPart {
@@ -60,6 +64,8 @@ pub(super) enum WorkAction {
     Begin(WorkPart),
     /// Stop the part that runs.
     Stop,
+    /// The on-lead hook has succeeded.
+    HookSucceeded,
     /// The on-lead hook failed, so this candidate cannot do the work.
     Failed,
     /// The command has ended for good, with this exit code.
@@ -165,8 +171,17 @@ impl WorkSequence {
     }
 
     /// The part that was to run is now a process.
-    pub(super) fn started(&mut self) {
-        self.began = true;
+    pub(super) const fn started(&mut self, now: Instant) {
+        (self.began, self.run_began) = (true, now);
+    }
+
+    /// Whether this end of the running part is an exit with 0 that counts as a failure of the command.
+    pub(super) fn is_too_quick(&self, now: Instant, outcome: RunEnd) -> bool {
+        self.running() == Some(WorkPart::Command)
+            && !self.stopping
+            && self.parts.restart == Restart::Always
+            && outcome == RunEnd::Exited(ProcessExit::Code(0))
+            && now.since(self.run_began) < SUCCESSFUL_RUN_MIN
     }
 
     /// The part that ran has ended, and none of its processes are left.
@@ -184,7 +199,10 @@ impl WorkSequence {
                 self.idle_or_stand_down(now);
             }
             WorkPart::OnLead | WorkPart::Command if self.stopping => self.stand_down(now),
-            WorkPart::OnLead if outcome == RunEnd::Exited(ProcessExit::Code(0)) => self.run_command(now),
+            WorkPart::OnLead if outcome == RunEnd::Exited(ProcessExit::Code(0)) => {
+                self.acts.push_back(WorkAction::HookSucceeded);
+                self.run_command(now);
+            }
             WorkPart::OnLead => self.idle(WorkAction::Failed),
             WorkPart::Command => self.command_ended(now, outcome),
         }
@@ -265,7 +283,7 @@ impl WorkSequence {
 #[cfg(test)]
 mod tests {
     use super::super::config::KillMode;
-    use super::WorkAction::{Begin, Failed, Finished, GuardianDied, Stop, Stopped};
+    use super::WorkAction::{Begin, Failed, Finished, GuardianDied, HookSucceeded, Stop, Stopped};
     use super::WorkPart::{Command, OnLead, OnStandDown};
     use super::*;
 
@@ -299,7 +317,7 @@ mod tests {
 
     /// The actions after the part that runs has started and then ended like this.
     fn after(sequence: &mut WorkSequence, outcome: RunEnd) -> Vec<WorkAction> {
-        sequence.started();
+        sequence.started(NOW);
         sequence.ended(NOW, outcome);
         acts(sequence)
     }
@@ -312,7 +330,7 @@ mod tests {
     #[test]
     fn the_parts_run_one_after_another() {
         let mut sequence = in_on_lead(Restart::Never);
-        assert_eq!(after(&mut sequence, DONE), [Begin(Command)]);
+        assert_eq!(after(&mut sequence, DONE), [HookSucceeded, Begin(Command)]);
         assert_eq!(stop(&mut sequence), [Stop]);
         assert_eq!(after(&mut sequence, RunEnd::Exited(ProcessExit::Signal(15))), [Begin(OnStandDown)]);
         assert_eq!(after(&mut sequence, DONE), [Stopped]);
@@ -349,7 +367,7 @@ mod tests {
     fn a_hook_alone_is_enough() {
         let mut sequence = WorkSequence::begin(&config(true, false, false, Restart::Never), NOW);
         assert_eq!(acts(&mut sequence), [Begin(OnLead)]);
-        assert_eq!(after(&mut sequence, DONE), []);
+        assert_eq!(after(&mut sequence, DONE), [HookSucceeded]);
         assert_eq!(stop(&mut sequence), [Stopped]);
         let mut sequence = WorkSequence::begin(&config(false, false, true, Restart::Never), NOW);
         assert_eq!(acts(&mut sequence), []);
@@ -385,9 +403,21 @@ mod tests {
     }
 
     #[test]
+    fn an_exit_with_0_is_too_quick_only_within_a_second_and_if_the_command_is_restarted() {
+        let is_too_quick = |restart, run| {
+            WorkSequence::begin(&config(false, true, false, restart), NOW).is_too_quick(NOW.after(run), DONE)
+        };
+        assert!(is_too_quick(Restart::Always, SUCCESSFUL_RUN_MIN / 2));
+        assert!(
+            !is_too_quick(Restart::Always, SUCCESSFUL_RUN_MIN) && !is_too_quick(Restart::OnFailure, Duration::ZERO)
+        );
+        assert!(!in_on_lead(Restart::Always).is_too_quick(NOW, DONE), "a hook may be quick");
+    }
+
+    #[test]
     fn a_stop_during_a_pause_starts_nothing_but_on_stand_down() {
         let mut sequence = in_on_lead(Restart::Always);
-        assert_eq!(after(&mut sequence, DONE), [Begin(Command)]);
+        assert_eq!(after(&mut sequence, DONE), [HookSucceeded, Begin(Command)]);
         assert_eq!(after(&mut sequence, FAILED), []);
         let pause = sequence.wake_at().expect("it waits before the next start");
         assert_eq!(stop(&mut sequence), [Begin(OnStandDown)]);
@@ -402,7 +432,7 @@ mod tests {
         let (mut now, mut pauses) = (NOW, Vec::new());
         for run in [Duration::ZERO, Duration::ZERO, Duration::ZERO, STABLE_RUN_MIN] {
             assert_eq!(acts(&mut sequence), [Begin(Command)]);
-            sequence.started();
+            sequence.started(now);
             now = now.after(run);
             sequence.ended(now, FAILED);
             let next = sequence.wake_at().expect("it waits before the next start");
@@ -416,7 +446,7 @@ mod tests {
     #[test]
     fn on_stand_down_runs_after_the_guardian_died() {
         let mut sequence = in_on_lead(Restart::Always);
-        assert_eq!(after(&mut sequence, DONE), [Begin(Command)]);
+        assert_eq!(after(&mut sequence, DONE), [HookSucceeded, Begin(Command)]);
         assert_eq!(after(&mut sequence, RunEnd::GuardianDied), [GuardianDied]);
         assert_eq!(stop(&mut sequence), [Begin(OnStandDown)]);
     }

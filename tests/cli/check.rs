@@ -9,7 +9,7 @@ use support::check::Checked;
 use support::ports::free_loopback_address;
 use support::process::Process;
 use support::sidecar::LockStore;
-use support::wait_for;
+use support::{Sidecar, wait_for};
 
 use crate::program::say;
 
@@ -84,6 +84,58 @@ fn check_takes_the_flags_of_a_sidecar_with_the_same_variables() -> Result<()> {
     Checked::of(&mut in_container("check"), 0)?.has("ok", "settings", "typed is a candidate")?;
     for other in [in_container("check").env("BELLWETHER_ELECTION", "other"), in_container("check").arg("--epoch=1")] {
         Checked::of(other, 64)?.has("failed", "settings", "--etcd-endpoints: is missing")?;
+    }
+    Ok(())
+}
+
+#[test]
+fn with_a_command_check_judges_the_settings_as_exec_does() -> Result<()> {
+    let store = LockStore::file()?;
+    let run = |restart: &str, more: &str, code| {
+        let mut command = Command::new(BINARY);
+        command.env_clear().env("BELLWETHER_RESTART", restart);
+        command.args(["check", "--election=web"]).args(store.arguments()).args(more.split_whitespace());
+        Checked::of(&mut command, code)
+    };
+    run("always", "--lease-ttl 30s --stop-timeout 5s -- /bin/true", 0)?;
+    run("unless-stopped", "-- /bin/true", 64)?.has("failed", "settings", "BELLWETHER_RESTART")?;
+    run("always", "-- /bin/missing", 1)?.has("failed", "start", "/bin/missing: there is no such command")?;
+    run("unless-stopped", "", 0)?.has("warning", "settings", "add its command after --")?;
+    run("", "--stop-timeout 1s", 64)?.has("warning", "settings", "add its command after --")?;
+    run("", "--restart always", 64)?.has("failed", "settings", "add its command after --").map(drop)
+}
+
+#[test]
+fn check_tells_the_address_of_its_own_sidecar_from_that_of_another() -> Result<()> {
+    let store = LockStore::file()?;
+    let (sidecar, _) = Sidecar::start_leader(&store.sidecar(BINARY, "one"))?;
+    let addresses = [format!("--http={}", sidecar.http()), format!("--telemetry={}", sidecar.telemetry())];
+    let run = |election: &str| {
+        let own = ["--election", election, "--identity=one", &addresses[0], &addresses[1]];
+        Checked::run(BINARY, &[&own, &store.arguments()], 0)
+    };
+    run("test")?.has("ok", "start", "")?.has("ok", "election", "has a leader")?;
+    run("other")?.has("warning", "start", "--http: cannot listen").map(drop)
+}
+
+#[test]
+fn no_output_shows_the_command_or_the_query_of_a_probe() -> Result<()> {
+    const SECRET: &str = "s3cretPW";
+    let (store, closed) = (LockStore::file()?, free_loopback_address()?);
+    let (program, url) = (format!(r#"exec:["false -a {SECRET}"]"#), format!("{closed}/health?token={SECRET}"));
+    let valid =
+        [format!("exec:false -a {SECRET}"), program, format!("http://{url}"), format!("unix:/none?path=/?{SECRET}")];
+    let invalid = [format!("redis-cli -a {SECRET}"), format!("https://{url}"), format!("unix:/none?{SECRET}")];
+    for target in valid.iter().chain(&invalid) {
+        let said = say(&[&["check", "--election=web", "--app-health", target], &*store.arguments()].concat());
+        assert!(said.out.contains("--app-health") && !format!("{said:?}").contains(SECRET), "{said:?}");
+    }
+    for target in &valid {
+        let flags =
+            ["--app-health", target, "--app-health-start-grace=0s", "--app-health-failures=1", "--log-level=debug"];
+        let sidecar = Sidecar::start(&store.sidecar(BINARY, "one").with(&flags))?;
+        sidecar.wait_for_log("the application is unhealthy")?;
+        assert!(!sidecar.log().concat().contains(SECRET), "{}", sidecar.log_tail());
     }
     Ok(())
 }

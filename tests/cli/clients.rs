@@ -193,6 +193,7 @@ fn status_as_json_has_the_same_shape_wherever_it_comes_from() {
         json!({
             "election": "default/web",
             "leader": {"identity": "web-0", "epoch": 0, "term": 48213, "lease_remaining_s": null},
+            "work": "unknown",
             "since": "2999-01-01T00:00:00Z",
             "told_by": {
                 "kind": "sidecar", "address": format!("http://{}", server.address), "identity": "web-1", "part": null,
@@ -230,17 +231,34 @@ fn without_etcd_status_names_no_leader_and_no_heir() {
 }
 
 #[test]
-fn an_election_without_a_leader_is_a_failure_if_one_is_required() {
+fn only_a_leader_that_is_alive_and_working_is_enough_if_one_is_required() {
     let nobody = STANDING_BY.replace(r#""name":"web-0""#, r#""name":"""#);
-    for (body, required, code) in
-        [(nobody.as_str(), "true", 1), (&nobody, "false", 0), (&status_body().to_string(), "true", 0)]
-    {
+    let mut leading = status_body();
+    (leading["identity"], leading["state"]) = (json!("web-0"), json!("leading"));
+    let (working, unchecked) = (leading.to_string(), status_body().to_string());
+    leading["worker"] = json!("command_failing");
+    for (body, required, code) in [
+        (&nobody, "true", 1),
+        (&nobody, "false", 0),
+        (&working, "true", 0),
+        (&leading.to_string(), "true", 1),
+        // This server responds only once, so the standby does not read its store.
+        (&unchecked, "true", 1),
+    ] {
         let server = OneAnswerServer::http("200 OK", body);
         let CommandOutput { code: ended, out, err } =
             say(&["status", &format!("--require-leader={required}"), "--api", &server.address]);
         assert_eq!((ended, err.as_str()), (Some(code), ""), "{required}: {out}");
         assert!(out.contains("\nLeader "), "the leader is reported in any case: {out}");
     }
+}
+
+#[test]
+fn without_a_sidecar_the_variables_of_a_store_lead_to_advice() -> anyhow::Result<()> {
+    let api = format!("http://{}", support::ports::free_loopback_address()?);
+    let said = run_with(&["status"], &[("BELLWETHER_API", &api), ("BELLWETHER_LOCK", "file")]).err;
+    assert!(said.ends_with("that BELLWETHER_LOCK names instead, add --from store\n"), "{said}");
+    Ok(())
 }
 
 #[test]

@@ -52,7 +52,7 @@ async fn a_lock_that_never_expires_is_pointed_out() -> Result<()> {
     etcd.put("/bellwether/default/test", "somebody", 0).await?;
     let endpoint = etcd.endpoint();
     let told = status(&["--etcd-endpoints", &endpoint, "--election", "test", "--namespace", "default"])?;
-    assert_eq!(told["leader"]["identity"], "somebody");
+    assert!(told["leader"].is_null() && told["work"] == "stopped", "{told}");
     assert!(told["notes"].to_string().contains("etcdctl del /bellwether/default/test"), "{told}");
     Ok(())
 }

@@ -82,7 +82,7 @@ fn a_wrong_word_gets_advice_that_works() {
         ("lock -n name -- true", "use --wait 0s\n"),
         ("once job --conflict-exit-code 0 -- true", "use --skipped-exit-code\n"),
         ("lock name --keepalive-interval 1s -- true", "only of: run, exec, check, force-release\n"),
-        ("run --restart always", "only of: exec\n"),
+        ("run --restart always", "only of: exec, check\n"),
         ("lock name --wiat 1s -- true", "did you mean --wait?\n"),
         ("lock name --standalone 1 -- true", "is not a flag of bellwether lock\n"),
         ("once job echo hi", "write the command after --\n"),

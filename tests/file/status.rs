@@ -36,7 +36,10 @@ fn status_says_what_it_cannot_read_and_lists_no_file_of_another_program() -> Res
     let path = folder.path().to_str().expect("the path is text");
     let status = |flags: &[&str]| run(PROGRAM, &[&["status", "--timeout", "1m", "--lock-dir", path], flags].concat());
     std::fs::write(folder.path().join("package.lock.json"), r#"{"version": 3}"#)?;
-    assert_eq!(status(&["--all"])?, (Some(0), "The store has no elections.\n".into()));
+    assert_eq!(
+        status(&["--all"])?,
+        (Some(0), "The store has no elections. An election without any entry in the store cannot be listed.\n".into())
+    );
     std::fs::write(folder.path().join("default.web@damaged.json"), "junk")?;
     std::fs::create_dir(folder.path().join("default.web@no_file.json"))?;
     let (_, said) = status(&["--election", "web"])?;

@@ -112,6 +112,21 @@ mod slow {
         is_held(&mut fixture, "new").map(drop)
     }
 
+    /// The test of the store passes, because the new pod may write.
+    #[tokio::test]
+    async fn a_blocked_replica_stops_a_rollout() -> Result<()> {
+        let mut fixture = with_old_leader(HASH).await?;
+        let other = EtcdServer::start_with(EtcdOptions::fast()).await?;
+        other.put("/blocked", "maintenance", 0).await?;
+        fixture.create(&pod_options("new").labelled(HASH, "2"))?;
+        fixture.start("new", |options| {
+            SidecarOptions { etcd_endpoints: vec![other.endpoint()], ..options }.with(&["--lock-key=/blocked"])
+        })?;
+        assert!(is_held(&mut fixture, "new")?.contains("has no lease"));
+        other.delete("/blocked").await?;
+        passes(&mut fixture, "new")
+    }
+
     #[tokio::test]
     async fn without_the_permission_to_list_pods_only_a_refused_lease_stops_a_rollout() -> Result<()> {
         let mut fixture = with_old_leader(HASH).await?;

@@ -5,12 +5,12 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use nix::pty::openpty;
 use support::etcd::EtcdOptions;
 use support::heartbeat::behind_proxy;
 use support::sidecar::{Lock, LockStore};
-use support::{Proxy, Sidecar};
+use support::{Proxy, Sidecar, SidecarOptions, Wait};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 const OF_ONE: &[&str] = &["--leader", "one", "--yes"];
@@ -114,6 +114,17 @@ mod slow {
 
     use super::*;
 
+    /// Runs the command at the end of this advice, as a shell would beside a sidecar with these variables.
+    fn paste(advice: &str, variables: &[(&str, &str)]) -> Result<String> {
+        let command =
+            advice.lines().find_map(|line| line.split_once("with: bellwether ")).context(advice.to_owned())?.1;
+        let mut shell = Command::new("/bin/sh");
+        shell.env_clear().envs(variables.iter().copied()).args(["-c", &format!("exec {PROGRAM} {command} --yes")]);
+        let output = shell.output()?;
+        ensure!(output.status.success(), "{command}: {output:?}");
+        Ok(String::from_utf8(output.stdout)?)
+    }
+
     macro_rules! for_a_standby_of_the_latest_release {
         ($($name:ident $lock:ident),+) => {$(
             #[tokio::test]
@@ -132,6 +143,54 @@ mod slow {
         let (mut leader, _, _port) = start_leader(store, Lock::Etcd)?;
         leader.freeze()?;
         ends_with(store, OF_ONE, 1, "may only be paused")
+    }
+
+    #[tokio::test]
+    async fn the_advice_of_the_list_releases_that_election_and_not_the_one_beside_it() -> Result<()> {
+        let store = &LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
+        let variables = [("BELLWETHER_ELECTION", "beside"), ("BELLWETHER_LOCK_KEY", "/bellwether/default/beside")];
+        let options = SidecarOptions { election: "beside".into(), ..store.sidecar(PROGRAM, "one") };
+        let _beside =
+            Sidecar::start_leader(&variables.iter().fold(options, |it, (name, value)| it.with_env(name, value)))?;
+        start_leader(store, Lock::Etcd)?.0.kill9()?;
+        let advice = Wait::OFTEN.ok("the advice", || {
+            let listed = Command::new(PROGRAM).env_clear().envs(variables).args(["status", "--all"]).output()?.stdout;
+            Some(String::from_utf8(listed)?).filter(|it| it.contains("force-release")).context("there is none yet")
+        })?;
+        ensure!(paste(&advice, &variables)?.contains("one holds the leader lock of default/test"));
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn the_advice_of_the_log_ends_the_first_wait_on_a_cluster_that_has_failed_over() -> Result<()> {
+        let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let mut promoted = store.postgres()?.replica()?;
+        promoted.promote()?;
+        let (mut options, first) = (store.sidecar(PROGRAM, "one"), store.postgres()?.url());
+        options.arguments.iter_mut().filter(|it| **it == first).for_each(|url| *url = promoted.url());
+        let variable = ("BELLWETHER_IDENTITY", "after-a-failover");
+        let sidecar = Sidecar::start(&options.with(&["--lease-ttl", "1h"]).with_env(variable.0, variable.1))?;
+        let advice = sidecar.wait_for_log("force-release")?;
+        ensure!(paste(&advice, &[variable])?.contains("The lock was released"));
+        sidecar.wait_until_leading()?;
+        ensure!(sidecar.metric("bellwether_lease_remaining_seconds")? > Some(600.0), "its lease was shortened");
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn a_former_leader_that_is_a_standby_by_now_prevents_no_release() -> Result<()> {
+        let mut store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let flags = ["--lease-ttl", "1h", "--safety-margin", "59m45s", "--keepalive-interval", "2s"];
+        let options = store.sidecar(PROGRAM, "one").with(&flags);
+        let (options, _port) = behind_proxy(options.with(&["--failover-time", "59m59s"]))?;
+        let (former, term) = Sidecar::start_leader(&options)?;
+        store.kill()?;
+        former.wait_for(|status, _| status == 503)?;
+        store.restart().await?;
+        former.wait_for(|_, body| body["state"] == "standby")?;
+        ends_with(&store, &["--yes"], 0, "that it is a standby")?;
+        ensure!(former.wait_until_leading()? > term);
+        Ok(())
     }
 
     #[tokio::test]

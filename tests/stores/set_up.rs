@@ -47,6 +47,10 @@ pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
     assert_eq!(term()?, Some(before));
     if lock == Lock::Postgres {
         beside.has("warning", "election", "raised from 30m to 1h")?;
+        // The lease of 30 minutes, less its margin.
+        assert_eq!(beside.0["timings"]["store_outage"]["max_ms"], 24 * 60_000);
+        let slow_stop = ["--lease-ttl=1h", "--keepalive-interval=1m", "--stop-timeout=30m", "--", "/bin/true"];
+        run(&store.arguments(), &slow_stop, 1)?.has("failed", "election", "lower --stop-timeout")?;
         a_role_that_cannot_write_fails(store)?;
         let mut command = std::process::Command::new(PROGRAM);
         command.env_clear().args(["lock", "import", "--election", ELECTION, "--lease-ttl=1m"]).args(store.arguments());
@@ -101,4 +105,13 @@ async fn check_finds_what_keeps_a_user_of_etcd_from_leading() -> Result<()> {
     member.with_member(1);
     etcd.any_client().await?.alarm(AlarmAction::Activate, AlarmType::Nospace, Some(member)).await?;
     run_as(SIDECAR[0], &[], 1)?.has("failed", "alarms", "etcdctl alarm disarm").map(drop)
+}
+
+#[tokio::test]
+async fn a_lock_key_without_a_lease_fails_the_check_of_a_candidate_with_the_fix() -> Result<()> {
+    let store = LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
+    let key = format!("/bellwether/default/{ELECTION}");
+    store.etcd()?.put(&key, "maintenance", 0).await?;
+    run(&store.arguments(), &[], 1)?.has("failed", "election", &format!("etcdctl del {key}"))?;
+    run(&store.arguments(), &["--never-lead"], 0)?.has("warning", "election", "nobody leads").map(drop)
 }

@@ -71,7 +71,11 @@ async fn the_wait_after_a_restart_of_postgres_is_explained() -> Result<()> {
     store.kill()?;
     store.restart().await?;
     let (_, said) = table(&store, &["--election", "test"])?;
-    assert!(said.contains("each standby waits 1h") && said.contains(&format!("{REMEDY}\n")), "{said}");
+    assert!(
+        said.contains("each standby waits 1h")
+            && said.contains(&format!("{REMEDY} --election test --namespace default --lock postgres ")),
+        "{said}"
+    );
     let standby = Sidecar::start(&with_long_lease(&store, "two")?)?;
     assert!(!standby.wait_for_log(REMEDY)?.contains("--leader"));
     let report = status_of(&standby)?;

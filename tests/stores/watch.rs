@@ -14,7 +14,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
-use support::{Process, Proxy, Sidecar, wait_for_value};
+use support::{Process, Proxy, Sidecar, SidecarOptions, wait_for_value};
 use unicode_width::UnicodeWidthStr as _;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
@@ -124,6 +124,30 @@ fn a_short_drawing_reaches_the_terminal_before_the_next_one() -> Result<()> {
     let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
     let terminal = Terminal::run(watch(&["--api", &format!("http://{}", silent.local_addr()?)]))?;
     terminal.wait_until_it_shows("not yet; Ctrl-C ends").map(drop)
+}
+
+#[test]
+fn a_terminal_shows_the_election_without_a_leader_first_and_every_line_fits() -> Result<()> {
+    let store = LockStore::file()?;
+    let identity = "shop-worker-bellwether-7d9f8b6c5d-x2x4q";
+    let start =
+        |election: String| Sidecar::start_leader(&SidecarOptions { election, ..store.sidecar(PROGRAM, identity) });
+    let mut sidecars: Vec<_> = (10..35).map(|number| start(format!("web-{number}"))).collect::<Result<_>>()?;
+    sidecars[24].0.kill9()?;
+    let all = Terminal::run(watch(&[&["--all"], &*store.arguments()].concat()))?;
+    let lines = all.wait_until_it_shows("and at least ")?;
+    let first = lines.iter().skip_while(|line| !line.starts_with("ELECTION")).nth(1);
+    assert!(first.is_some_and(|line| line.starts_with("default/web-34 ")), "{lines:#?}");
+
+    let (leader, term) = &sidecars[0];
+    leader.resign("0s")?;
+    leader.wait_for(|status, body| status == 200 && body["term"].as_u64() > Some(*term))?;
+    let mut status = Command::new(PROGRAM);
+    status.env_clear().args(["status", "--timeout=1m", &format!("--api=http://{}", leader.http())]);
+    let once = Terminal::run(status)?;
+    let written = wait_for_value("the last table", || Ok(once.written()), |text| text.contains("released"))?;
+    assert!(written.contains(identity) && written.lines().all(|line| line.width() <= 80), "{written}");
+    Ok(())
 }
 
 /// One connection reads the election, and one the locks.

@@ -291,6 +291,10 @@ groups:
           max by (namespace, election, pod) (bellwether_state{state="starting",election!=""}) == 1
           or
           max by (namespace, election, pod) (bellwether_not_leading{reason=~"identity_taken|other_lock",election!=""}) == 1
+          or
+          max by (namespace, election, pod) (bellwether_blocked{election!=""}) == 1
+          and on (namespace, election)
+          bellwether_leading{election!=""} == 1
         for: 5m
         labels:
           severity: warning

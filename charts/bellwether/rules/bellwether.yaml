@@ -330,12 +330,18 @@ groups:
             or could not start.
           runbook_url: docs/runbooks/BellwetherShardsFailing.md
 
-      # Also fires for a sidecar that lost its registration and cannot register again, because its name is in use.
+      # Also fires for a sidecar that lost its registration and cannot register again, because its name is in use. That and
+      # another lock are only waits, because they are normal for a while. A blocked sidecar counts only beside a leader, which keeps
+      # BellwetherNoLeader silent.
       - alert: BellwetherSidecarStarting
         expr: |
           max by (namespace, election, pod) (bellwether_state{state="starting",election!=""}) == 1
           or
           max by (namespace, election, pod) (bellwether_not_leading{reason=~"identity_taken|other_lock",election!=""}) == 1
+          or
+          max by (namespace, election, pod) (bellwether_blocked{election!=""}) == 1
+          and on (namespace, election)
+          bellwether_leading{election!=""} == 1
         for: 5m
         labels:
           severity: warning

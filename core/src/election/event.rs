@@ -31,6 +31,8 @@ pub enum Event {
         /// The publication's id.
         id: OpId,
     },
+    /// The hook `--on-lead` has succeeded.
+    HookSucceeded,
     /// The work has failed (a hook failed), so another candidate should lead.
     WorkFailed {
         /// The id of the work.
@@ -107,7 +109,7 @@ pub enum CommandState {
     Starting,
     /// It runs, and has passed its probe if it has one.
     Working,
-    /// It has exited with 0.
+    /// It has exited with 0, and not at once under `--restart always`.
     Succeeded,
     /// It has ended in another way, could not be started, or was stopped because it failed its probe.
     Failed,

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::etcd::{Call, CandidateKey, LockKey};
-use super::record::{RecordKind, RecordWrite, SharedRecord};
+use super::record::{RecordCreation, RecordKind, RecordWrite, SharedRecord};
 use crate::ids::{LeaseId, Server};
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant, WallTime};
@@ -43,6 +43,8 @@ pub enum BlockingLock {
         /// The kind of its store.
         kind: RecordKind,
     },
+    /// This server has no record, but may have lost one in a failover.
+    Missing(Server),
 }
 
 /// The request that releases exactly the version of the lock that was read.
@@ -52,6 +54,8 @@ pub enum ForcedWrite {
     Etcd(Box<Call>),
     /// For a lock in any other store.
     Record(Box<RecordWrite>),
+    /// Creates the missing record. It is old from the start, so a write over it must follow.
+    Creation(RecordCreation),
 }
 
 /// What follows from a read of the lock.
@@ -86,6 +90,16 @@ impl BlockingLock {
         if let Self::Keys { remaining, .. } = self { *remaining } else { Duration::ZERO }
     }
 
+    /// Whether a change of server may have lost the claim of a leader that the lock does not name.
+    #[must_use]
+    pub fn is_old(&self) -> bool {
+        match self {
+            Self::Keys { .. } => false,
+            Self::Record { record, server, .. } => record.written_on != *server,
+            Self::Missing(_) => true,
+        }
+    }
+
     fn release(&self, now: WallTime) -> ForcedWrite {
         match self {
             Self::Keys { lock, leader, lease, .. } => {
@@ -102,6 +116,10 @@ impl BlockingLock {
                 let mut write = RecordWrite { spec: kind.released(record, now), ..RecordWrite::over(record, *server) };
                 write.note.successor = None;
                 ForcedWrite::Record(Box::new(write))
+            }
+            // A lease in the record would bind the first leader for an hour.
+            Self::Missing(server) => {
+                ForcedWrite::Creation(RecordCreation { server: *server, duration: Duration::ZERO })
             }
         }
     }
@@ -130,7 +148,7 @@ impl RenewalWatch {
 
     /// Judges a read that was sent at `sent`, and has returned `now`. `None` is a free lock.
     pub fn judge(&mut self, sent: Instant, now: ClockReading, read: Option<&BlockingLock>) -> WatchVerdict {
-        use BlockingLock::{Keys, Record};
+        use BlockingLock::{Keys, Missing, Record};
 
         let Some(read) = read else { return WatchVerdict::Changed };
         let (began, at_first) = *self.began.get_or_insert((now.boot, read.remaining_ttl()));
@@ -156,7 +174,8 @@ impl RenewalWatch {
                 // Standbys write too, but they change only the note.
                 (record.spec == first.spec).then_some(passed)
             }
-            (Keys { .. } | Record { .. }, _) => return WatchVerdict::Changed,
+            (Missing(first), Missing(server)) if server == first => Some(passed),
+            (Keys { .. } | Record { .. } | Missing(_), _) => return WatchVerdict::Changed,
         };
         match unrenewed_for.map(|time| self.lasts.saturating_sub(time)) {
             None => WatchVerdict::Renewed,

@@ -184,6 +184,14 @@ impl Lock {
         }
     }
 
+    /// The faults of the store that another reason can hide in [`why_not_leading`](Self::why_not_leading).
+    pub(super) fn hidden_faults(&self) -> Vec<NotLeading> {
+        match self {
+            Self::Etcd(lock) => lock.faults(),
+            Self::Record(_) => Vec::new(),
+        }
+    }
+
     /// The known candidates. In etcd the oldest comes first, in a record the leader and then the standbys in the order
     /// of their claims.
     pub(super) fn candidates(&self) -> Vec<CandidateView> {

@@ -3,6 +3,7 @@
 mod candidate;
 mod contract;
 mod deputy;
+mod diagnosis;
 mod effect;
 pub mod etcd;
 mod etcd_lock;
@@ -26,6 +27,7 @@ mod view;
 
 pub use candidate::Candidate;
 pub use deputy::{CALLERS_MAX, PING_INTERVAL};
+pub use diagnosis::{Ability, LeaderEvidence, WorkStatus};
 pub use effect::{Effect, Publication, Role};
 pub use etcd_lock::{Rank, drop_second_keys, order_of_claims};
 pub use event::{AppHealth, CommandState, Event, LockCheck, PodCondition};
@@ -39,9 +41,9 @@ pub use notice::{ClaimResult, Notice, RenewalFailure};
 pub use readiness::Readiness;
 pub use reason::Reason;
 pub use record::{
-    Holder, LeaseChange, NotedStandby, NotedSuccessor, NotedTerm, RecordAnswer, RecordCall, RecordCreation,
-    RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordNote, RecordRequest, RecordSpec,
-    RecordWrite, STANDBYS_MAX, SharedRecord,
+    FOREIGN_SILENCE_MAX, Holder, LeaseChange, NotedStandby, NotedSuccessor, NotedTerm, RecordAnswer, RecordCall,
+    RecordCreation, RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordNote, RecordRequest,
+    RecordSpec, RecordWrite, STANDBYS_MAX, SharedRecord,
 };
 pub use settings::{AppHealthCheck, Held, LockKind, Memory, Participation, Recovery, Settings};
 pub use succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT_MAX};

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantNames};
 
-use super::etcd::Unsupported;
+use super::etcd::{LockKey, Unsupported};
 use super::reason::Reason;
+use super::record::{RecordKind, SharedRecord};
 use crate::ids::Identity;
+use crate::timings::Timings;
 
 const STORE_RESET: &str = "the store of the lock was wiped or restored; stop all sidecars, then start them with a higher \
                            --epoch. But if a former primary of PostgreSQL answers, stop only that server";
@@ -24,6 +26,8 @@ pub enum NotLeading {
     IdentityTaken,
     /// Another candidate holds the lock.
     LockHeld(Identity),
+    /// The record names a holder that is no sidecar, and that does not renew it.
+    SilentHolder(Identity),
     /// The lock key has no lease: it blocks everyone until an operator deletes it.
     LockWithoutLease(Identity),
     /// The lock is free. This candidate is about to claim it, or lets the heir claim first.
@@ -51,7 +55,7 @@ pub enum NotLeading {
     UnsupportedServer(Unsupported),
     /// etcd's CORRUPT alarm is raised.
     EtcdCorrupt,
-    /// etcd's NOSPACE alarm is raised, and the lock is free.
+    /// etcd's NOSPACE alarm is raised.
     EtcdNoSpace,
     /// It is an observer.
     NeverLeads,
@@ -102,6 +106,21 @@ pub enum NotLeading {
 }
 
 impl NotLeading {
+    /// What in this lock key keeps every candidate from leading.
+    #[must_use]
+    pub fn of_key(lock: &LockKey) -> Option<Self> {
+        lock.lease.is_none().then(|| Self::LockWithoutLease(lock.holder.clone()))
+    }
+
+    /// What in this record keeps a candidate with these timings from leading.
+    #[must_use]
+    pub fn of_record(record: &SharedRecord, kind: RecordKind, timings: Timings) -> Option<Self> {
+        if record.spec.is_coordinated {
+            return Some(Self::Coordinated);
+        }
+        kind.timings_in_force(record, timings).err().map(|from| Self::LeaseRaised { from })
+    }
+
     /// Whether no scheduled job may start here either. A reason that concerns only the lock does not forbid it.
     #[must_use]
     pub const fn forbids_jobs(&self) -> bool {
@@ -119,6 +138,7 @@ impl NotLeading {
             | Self::EtcdUnreachable
             | Self::IdentityTaken
             | Self::LockHeld(_)
+            | Self::SilentHolder(_)
             | Self::LockWithoutLease(_)
             | Self::LockFree
             | Self::KeyDeleted { .. }
@@ -143,6 +163,7 @@ impl NotLeading {
 
     /// One sentence for a person.
     #[must_use]
+    #[expect(clippy::too_many_lines, reason = "it has one arm for each reason")]
     pub fn sentence(&self) -> String {
         match self {
             Self::Starting => "it is starting: it has not read the lock yet, or is not in line for it".into(),
@@ -153,6 +174,9 @@ impl NotLeading {
                     .into()
             }
             Self::LockHeld(holder) => format!("{holder} holds the lock"),
+            Self::SilentHolder(holder) => format!(
+                "{holder} holds the lock, but is no sidecar and does not renew it; this candidate waits until that lease ends"
+            ),
             Self::LockWithoutLease(holder) => {
                 format!(
                     "the lock key has no lease (value: {holder}), so no candidate can lead until it is deleted; first make \
@@ -164,24 +188,29 @@ impl NotLeading {
             }
             Self::KeyDeleted { wait } => keys_deleted(*wait),
             Self::Unconfirmed => "it holds the lock, but no renewal has been confirmed yet".into(),
+            Self::CoolingDown(Reason::WorkFailed) => {
+                "its --on-lead hook failed; it pauses for up to 30 s, and lets other candidates claim the lock first".into()
+            }
             Self::CoolingDown(reason) => {
                 format!("{}; for a while it claims the lock only if no other candidate does", cool_down_cause(*reason))
             }
             Self::Jeopardy => "it held the lock, but could not renew in time".into(),
             Self::StandingDown => "it is standing down".into(),
             Self::StoreReset => STORE_RESET.into(),
-            Self::SeveralClusters => "--etcd-endpoints names more than one etcd cluster".into(),
+            Self::SeveralClusters => "--etcd-endpoints names more than one etcd cluster; give all replicas the members of one".into(),
             Self::OtherLayout => {
                 "the lock key is used with both --lock etcd and --lock queue; give all replicas the same --lock".into()
             }
             Self::UnsupportedServer(server) => {
-                format!("--etcd-endpoints leads to {}, which cannot hold a lock", server.name())
+                format!("--etcd-endpoints leads to {}, which cannot hold a lock; name the members of an etcd", server.name())
             }
             Self::EtcdCorrupt => {
                 "etcd has raised its CORRUPT alarm: the lock of a leader that died stays until an operator has repaired etcd"
                     .into()
             }
-            Self::EtcdNoSpace => "the lock is free, but etcd is out of space and refuses claims".into(),
+            Self::EtcdNoSpace => {
+                "etcd is out of space and refuses claims; compact and defragment it, then run etcdctl alarm disarm".into()
+            },
             Self::NeverLeads => "it was started with --never-lead, or its pod lacks the election's label".into(),
             Self::PodDeleted => "its pod is being deleted".into(),
             Self::OtherLock(pod) => format!(
@@ -239,7 +268,6 @@ fn with_cause(sentence: &str, cause: Option<&str>) -> String {
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other reason is followed by a cool-down")]
 const fn cool_down_cause(reason: Reason) -> &'static str {
     match reason {
-        Reason::WorkFailed => "its --on-lead hook failed",
         Reason::LockDeleted | Reason::LockOverwritten => "another client deleted or overwrote its lock",
         Reason::SeveralClusters => "another candidate led in another etcd cluster",
         Reason::OtherLayout => "the lock key was used with both --lock etcd and --lock queue",

@@ -92,6 +92,16 @@ pub enum Notice {
     WorkerBack,
     /// The command of `bellwether exec` has failed. Failures within some seconds are reported as one.
     CommandFailed,
+    /// The hook `--on-lead` has failed, and this candidate has given up its term.
+    HookFailed {
+        /// For how long it does not claim the lock.
+        pause: Duration,
+    },
+    /// This candidate is back from jeopardy, and leads the same term.
+    TermContinued {
+        /// For how long it has not led.
+        leaderless: Duration,
+    },
     /// A planned stop cannot wait for the work any longer.
     DrainCutShort(Reason),
     /// The lock of this leader names a deputy.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantArray};
 
+use super::diagnosis::{Ability, LeaderEvidence, WorkStatus};
 use super::etcd::{Alarms, CallErrorKind, CandidateKey, CandidateRecord, Operation, Unsupported};
 use super::heartbeat::{NamedDeputy, Peer};
 use super::not_leading::NotLeading;
@@ -51,6 +52,8 @@ pub struct View {
     pub contact: StoreContact,
     /// Why this candidate does not lead; `None` while it does.
     pub not_leading: Option<NotLeading>,
+    /// The verdict on all reasons not to lead. `not_leading` is only the nearest of them.
+    pub ability: Ability,
     /// Why other replicas may be using another store or lock. In `not_leading`, the state or the application can hide it.
     pub second_lock: Option<NotLeading>,
     /// The oldest candidates, as of the last observation. With a Lease: the leader and the listed standbys.
@@ -119,6 +122,7 @@ impl View {
             worker: Worker::Unknown,
             contact: StoreContact::Connecting,
             not_leading: Some(NotLeading::Starting),
+            ability: Ability::Waits(NotLeading::Starting),
             second_lock: None,
             candidates: Vec::new(),
             candidates_total: None,
@@ -135,6 +139,22 @@ impl View {
     #[must_use]
     pub fn leads(&self, now: ClockReading) -> bool {
         self.lead.is_some_and(|lead| Protection::NoRequestCheck.is_off() || !lead.until.passed(now))
+    }
+
+    /// Whether the election's work is being done, as far as this candidate knows without a request.
+    #[must_use]
+    pub fn work(&self) -> WorkStatus {
+        // The view never names another leader with this candidate's identity.
+        let may_miss_leader = self.contact != StoreContact::Connected
+            || self.second_lock.is_some()
+            || self.not_leading == Some(NotLeading::IdentityTaken);
+        WorkStatus::of(match (&self.lead, &self.leader) {
+            (Some(_), _) => LeaderEvidence::Itself(self.worker),
+            (None, Some(_)) => LeaderEvidence::Unchecked,
+            (None, None) if self.draining.is_some() => LeaderEvidence::Draining,
+            (None, None) if may_miss_leader => LeaderEvidence::Unseen,
+            (None, None) => LeaderEvidence::Nobody,
+        })
     }
 
     /// Whether `/leader` gives the same answer for both views, apart from the time left.
@@ -158,6 +178,7 @@ impl View {
             ends_by: _,
             is_of_job: _,
             worker: _,
+            ability: _,
             second_lock: _,
             candidates: _,
             candidates_total: _,

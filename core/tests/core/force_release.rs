@@ -69,3 +69,12 @@ fn a_released_row_is_written_again_only_if_an_earlier_server_wrote_it() {
     let (_, verdict) = watch(|_| row(RESTARTED, |it| it.spec.holder = None));
     assert!(matches!(verdict, WatchVerdict::Release(ForcedWrite::Record(write)) if write.server == RESTARTED));
 }
+
+#[test]
+fn a_row_that_may_be_lost_is_created_only_if_it_stays_missing_on_the_same_server() {
+    let missing = Some(BlockingLock::Missing(RESTARTED));
+    assert!(matches!(watch(|_| missing.clone()), (15, WatchVerdict::Release(ForcedWrite::Creation(_)))));
+    for later in [row(RESTARTED, |_| {}), Some(BlockingLock::Missing(Server::ONLY))] {
+        assert_eq!(watch(|second| if second < 15 { missing.clone() } else { later.clone() }).1, WatchVerdict::Changed);
+    }
+}

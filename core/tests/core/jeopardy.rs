@@ -438,3 +438,14 @@ fn a_lead_that_a_clock_jump_ended_is_no_lead_for_whatever_comes_next() {
         [(PublicState::Jeopardy, Reason::ClockJumped), (PublicState::StandingDown, Reason::Resigned),]
     );
 }
+
+#[test]
+fn the_time_in_jeopardy_counts_as_time_without_a_leader() {
+    let mut scene = with_window(Duration::ZERO);
+    stream_ends(&mut scene);
+    without_etcd(&mut scene, WINDOW);
+    scene.live(R * 2);
+    assert!(scene.leads());
+    let is_the_gap = |it: &Notice| matches!(it, Notice::TermContinued { leaderless } if (WINDOW..=WINDOW + R * 2).contains(leaderless));
+    assert_eq!(scene.told(is_the_gap), 1);
+}

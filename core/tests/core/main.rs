@@ -8,6 +8,7 @@ mod balance;
 mod campaign;
 mod deleted_lock;
 mod deputy;
+mod diagnosis;
 mod drains;
 mod endpoints;
 mod etcd;

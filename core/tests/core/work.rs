@@ -10,6 +10,7 @@ use bellwether_core::ids::{Identity, OpId};
 use bellwether_core::protections::Protection;
 use bellwether_core::time::Instant;
 use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
+use bellwether_core::workers::{Worker, WorkerLoss};
 
 use crate::scene::{COOLDOWN, CandidateTest, DRAIN, K, M, ME, MILLI, NANO, RIVAL, RIVAL_LEASE, T};
 
@@ -196,6 +197,35 @@ fn work_that_fails_gives_the_leadership_back() {
     scene.rival_claims(RIVAL, RIVAL_LEASE);
     scene.live(COOLDOWN * 2);
     assert_eq!(scene.orders, [], "a standby starts no work");
+}
+
+/// The hook of a lone leader fails. Returns the whole seconds from the release until its next work starts.
+fn seconds_until_the_next_try(scene: &mut CandidateTest) -> u64 {
+    scene.orders.truncate(1);
+    let work = started(scene);
+    scene.event(Event::WorkFailed { id: work });
+    stopped(scene, work);
+    scene.event(Event::WorkStopped { id: work });
+    scene.settle_answers();
+    scene.answer_all();
+    let released = scene.now().boot;
+    while !scene.leads() {
+        scene.live(MILLI * 50);
+    }
+    scene.now().boot.since(released).as_secs()
+}
+
+#[test]
+fn the_pause_after_a_failed_hook_doubles_until_the_hook_succeeds() {
+    let mut scene = leader();
+    let waits = [(); 7].map(|()| seconds_until_the_next_try(&mut scene));
+    let pauses = [1, 2, 4, 8, 16, 30, 30];
+    // A cool-down adds a second in which other candidates may claim the lock.
+    assert!(waits.iter().zip(pauses).all(|(wait, pause)| (pause..=pause + 1).contains(wait)), "{waits:?}");
+    assert_eq!(scene.view().worker, Worker::Lost(WorkerLoss::HookFailing));
+    scene.event(Event::HookSucceeded);
+    assert_eq!(scene.view().worker, Worker::Unknown);
+    assert_eq!(seconds_until_the_next_try(&mut scene), waits[0]);
 }
 
 #[test]

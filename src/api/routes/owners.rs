@@ -43,15 +43,20 @@ pub(super) async fn give_back(
     _allowed: Allowed,
     uri: Uri,
 ) -> Result<StatusCode, Refusal> {
-    let query = Parameters::of(&uri, &["owner", "outcome"], "?owner=<the id that got the answers>")?.each_once()?;
+    let query =
+        Parameters::of(&uri, &["owner", "outcome", "exited"], "?owner=<the id that got the answers>")?.each_once()?;
     let (owner, loss) = (read_owner(&query)?, query.read("outcome", read_outcome)?.flatten());
+    let has_exited = query.read("exited", read_exited)?.is_some();
     if shared.promises().give_back(&owner) {
         shared.workers().update(|workers, now| workers.on_give_back(&owner, loss, now));
         if loss == Some(WorkerLoss::Failed) {
             shared.metrics.count_worker_failure();
         }
-    } else {
+    } else if !has_exited {
         shared.workers().update(Workers::on_waiter_left);
+    }
+    if has_exited {
+        shared.workers().update(|workers, now| workers.on_exit(&owner, now));
     }
     Ok(StatusCode::NO_CONTENT)
 }
@@ -64,4 +69,8 @@ fn read_outcome(text: &str) -> Result<Option<WorkerLoss>, &'static str> {
         "cancelled" => Ok(Some(WorkerLoss::Cancelled)),
         _other => Err("is not known; write returned, failed or cancelled"),
     }
+}
+
+fn read_exited(text: &str) -> Result<(), &'static str> {
+    if text == "true" { Ok(()) } else { Err("is not known; write true, or leave it out") }
 }

@@ -1,15 +1,21 @@
 //! Compares the settings with what the store has of the election.
 
-use std::time::Duration;
-
 use crate::clock;
-use crate::election::{LockKind, RecordKind, SharedRecord};
+use crate::election::{LockKind, Participation, WorkStatus};
 use crate::input::HumanDuration;
 use crate::locks::list_holders;
 use crate::stores::contract::{CheckRequest, ClaimsUser, Findings, LockState, Store, SurveyScope, Topic};
-use crate::survey::LockWait;
+use crate::survey::{LockWait, StoredLeader, blockage};
+use crate::timings::Timings;
 
-pub(super) async fn check(store: &dyn Store, request: &CheckRequest, found: &mut Findings) -> Option<()> {
+/// Returns the timings with which the sidecar would lead, if the store makes them differ from its own. `lock_flags` name
+/// the lock in advice.
+pub(super) async fn check(
+    store: &dyn Store,
+    request: &CheckRequest,
+    lock_flags: &str,
+    found: &mut Findings,
+) -> Option<Timings> {
     let survey = store.surveyor(request.timeout).survey(SurveyScope::Election).await;
     let (mut survey, name) = (found.require(Topic::Election, survey)?, &store.description().election);
     // The election does not need the named locks, so a user may lack the permission to read them.
@@ -17,37 +23,42 @@ pub(super) async fn check(store: &dyn Store, request: &CheckRequest, found: &mut
     for warning in holders.into_iter().flat_map(|holders| holders.warnings) {
         found.warn(Topic::Election, warning);
     }
-    let Some(election) = survey.elections.pop().filter(|election| !election.is_missing()) else {
+    let election = survey.elections.pop();
+    if let Some(Ok(LockState::MissingAfterFailover(_))) = election.as_ref().map(|election| &election.lock) {
+        let wait = LockWait::after_server_change(request.timings.lease_ttl());
+        found.warn(Topic::Election, wait.sentences(lock_flags).join("; "));
+    }
+    let Some(election) = election.filter(|election| !election.is_missing()) else {
         let why = "which is normal until a sidecar with a healthy application has joined it";
         let fix = "otherwise compare --election and --namespace with bellwether status --all";
         found.warn(Topic::Election, format!("the store has no election {name}, {why}; {fix}"));
         return None;
     };
-    let lock = found.require(Topic::Election, election.lock)?;
-    if let Some(wait) = LockWait::of(&lock, lock.holder().as_ref(), clock::now().wall) {
-        found.warn(Topic::Election, wait.sentences().join("; "));
-    } else {
-        found.pass(
+    let (lock, kind) = (found.require(Topic::Election, election.lock)?, store.description().kind());
+    if let Some(why) = blockage(&lock, kind, request.timings).filter(|_| request.part == Participation::Candidate) {
+        found.fail(Topic::Election, why);
+        return None;
+    }
+    let leader = StoredLeader::of(&lock, clock::now().wall);
+    match (leader.wait, WorkStatus::of(leader.evidence).reason()) {
+        (Some(wait), _) => found.warn(Topic::Election, wait.sentences(lock_flags).join("; ")),
+        (None, Some(why)) => found.warn(
             Topic::Election,
-            format!("the store has the election {name}; bellwether status shows whether it has a leader"),
-        );
+            format!(
+                "the store has the election {name}, but {why}; if a sidecar runs, bellwether status beside it says why"
+            ),
+        ),
+        (None, None) => found.pass(Topic::Election, format!("the election {name} has a leader that renews its lock")),
     }
-    if let LockState::Record { record, .. } = lock
-        && store.description().kind() == LockKind::Record(RecordKind::Replicated)
-    {
-        found.warn(Topic::Election, raised_lease(&record, request.timings.lease_ttl())?);
-    }
-    Some(())
-}
-
-/// PostgreSQL can lose the first writes of a longer lease, so leaders keep to the former one for an hour.
-fn raised_lease(record: &SharedRecord, lease_ttl: Duration) -> Option<String> {
-    let named = record.spec.duration.into_iter().chain(record.note.lease_change.map(|change| change.shortest));
-    let shortest = named.min().filter(|shortest| *shortest < lease_ttl)?;
-    Some(format!(
-        "--lease-ttl was raised from {} to {}, and a longer lease counts on PostgreSQL an hour after its first use; until \
-         then, the leader survives no longer outage than before",
-        HumanDuration(shortest),
-        HumanDuration(lease_ttl)
-    ))
+    let (LockState::Record { record, .. }, LockKind::Record(kind)) = (lock, kind) else { return None };
+    let in_force = kind.timings_in_force(&record, request.timings).ok().filter(|it| *it != request.timings)?;
+    let [from, to] = [in_force, request.timings].map(|timings| HumanDuration(timings.lease_ttl()));
+    found.warn(
+        Topic::Election,
+        format!(
+            "--lease-ttl was raised from {from} to {to}, and a longer lease counts on PostgreSQL an hour after its first \
+             use; the store outage below is for that hour"
+        ),
+    );
+    Some(in_force)
 }

@@ -2,6 +2,8 @@
 
 mod election;
 mod report;
+mod sidecar;
+mod start;
 mod timings;
 
 use std::time::Duration;
@@ -9,6 +11,7 @@ use std::time::Duration;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 
+use self::sidecar::OwnSidecar;
 use self::timings::Outlook;
 use super::exit::Exit;
 use super::output::print;
@@ -18,15 +21,33 @@ use crate::election::Participation;
 use crate::health::{AppHealthConfig, check_application};
 use crate::input::{ConfigFault, Faults, Flags as _, variable};
 use crate::pod::{PodLabelConfig, check_label};
-use crate::settings::CheckFlags;
 use crate::settings::environment::ProcessEnvironment;
+use crate::settings::{CheckFlags, CommandFlags, RunFlags};
 use crate::sidecar::Config;
 use crate::stores::contract::{CheckRequest, Findings, Store, Topic};
 use crate::stores::kubernetes::ApiServerAccess;
+use crate::stores::settings::StoreFlags;
+use crate::timings::Timings;
+
+/// The usage line, with the command that makes it a check of `exec`.
+pub const USAGE: &str = "bellwether check [OPTIONS] [-- <COMMAND> [ARGUMENTS]…]";
+
+const FOR_EXEC: &str = "without a command, the settings are checked as those of bellwether run; to check bellwether exec, \
+                        add its command after --";
+
+/// The command line of `bellwether check`.
+#[derive(clap::Args, Clone, Debug)]
+#[command(mut_arg("command", |it| it.required(false).help("The command of bellwether exec. It is looked for, and not run")))]
+pub struct CheckArguments {
+    #[command(flatten)]
+    flags: CheckFlags,
+    #[command(flatten)]
+    command: CommandFlags,
+}
 
 /// Exit codes and examples, below the flags.
 pub const AFTER_HELP: &str = "\
-If you pass no flag of bellwether run, the command takes the flags of the sidecar that runs beside it with the same \
+If you pass no flag of a sidecar, the command takes the flags of the sidecar that runs beside it with the same \
 user, working directory and BELLWETHER_ variables. So it needs no flags in a sidecar's container. See docs/check.md.
 
 Exit codes:
@@ -37,29 +58,49 @@ Exit codes:
 Examples:
   bellwether check --election web --etcd-endpoints http://localhost:2379
   bellwether check --election web --lock file --app-health tcp://localhost:8080 -o json
+  bellwether check --election mail --lock file --restart always -- /usr/local/bin/send-mail
   kubectl exec web-0 -c bellwether -- /bellwether check";
 
 /// Prints the results. `matches` is the whole command line.
 ///
 /// # Errors
 /// The faults of the flags that only this command has.
-pub async fn run(flags: &CheckFlags, matches: &ArgMatches) -> Result<Exit, Vec<ConfigFault>> {
+pub async fn run(
+    CheckArguments { flags, command }: &CheckArguments,
+    matches: &ArgMatches,
+) -> Result<Exit, Vec<ConfigFault>> {
     let (format, timeout) = flags.parse_own()?;
     let mut found = Findings::default();
-    let Some(config) = check_settings(flags, matches, &mut found) else {
+    let running = find_sidecar(flags, matches, &mut found);
+    let (run, command) = match &running {
+        Some(sidecar) => (&sidecar.flags, sidecar.command.as_ref()),
+        None => (&flags.run, command_if_given(&flags.run, command, &mut found)),
+    };
+    let Some(config) = check_settings(run, command, &mut found) else {
         print(&report::render(format, &found, None));
         return Ok(Exit::Configuration);
     };
     let me = &config.election;
     let request = me.check_request(timeout);
-    let (store, label, advertise, health) = tokio::join!(
-        check_store(&*me.store, &request),
+    let own = OwnSidecar::find(&config).await;
+    // Another process may have another PATH, and that one has started already.
+    if running.is_none() {
+        found.0.extend(start::check(&config, own.is_some()).await.0);
+    }
+    let store_flags = StoreFlags { lock: run.lock.clone(), cluster: run.label.pod.cluster.clone() };
+    let lock_flags = store_flags.of_lock(&me.lock().election);
+    let ((mut store, in_force), label, advertise, health) = tokio::join!(
+        check_store(&*me.store, &request, &lock_flags),
         Box::pin(check_label(&config.pod_label, &request)),
         check_advertise(&config, timeout),
         Box::pin(check_application(config.app_health.as_ref())),
     );
+    if let Some(own) = own {
+        own.report(running.is_some(), &mut store);
+    }
     found.0.extend([store, label, advertise, health].into_iter().flat_map(|part| part.0));
-    print(&report::render(format, &found, Some(&Outlook::of(&me.timings, me.lock().kind()))));
+    let outlook = Outlook::of(me.timings.lease_ttl(), &in_force.unwrap_or(me.timings), me.lock().kind());
+    print(&report::render(format, &found, Some(&outlook)));
     Ok(if found.has_failed() { Exit::No } else { Exit::Done })
 }
 
@@ -81,9 +122,25 @@ fn find_sidecar(flags: &CheckFlags, matches: &ArgMatches, found: &mut Findings) 
     Some(sidecar)
 }
 
-fn check_settings(flags: &CheckFlags, matches: &ArgMatches, found: &mut Findings) -> Option<Config> {
-    let running = find_sidecar(flags, matches, found);
-    let (run, command) = running.as_ref().map_or((&flags.run, None), |it| (&it.flags, it.command.as_ref()));
+/// `bellwether run` ignores the variables of `exec`, and refuses its flags.
+fn command_if_given<'a>(run: &RunFlags, flags: &'a CommandFlags, found: &mut Findings) -> Option<&'a CommandFlags> {
+    if !flags.command.is_empty() {
+        return Some(flags);
+    }
+    for flag in flags.settings().into_iter().filter(|flag| flag.is_set()) {
+        match flag.origin() {
+            Some(variable) => found.warn(Topic::Settings, format!("{variable}: is not checked, because {FOR_EXEC}")),
+            None => found.fail(Topic::Settings, format!("{flag}: has no effect, because {FOR_EXEC}")),
+        }
+    }
+    if run.work.stop_timeout.is_set() && !run.work.on_lead.is_set() && !run.work.on_stand_down.is_set() {
+        found.warn(Topic::Settings, FOR_EXEC);
+    }
+    None
+}
+
+/// `None`: the settings are invalid.
+fn check_settings(run: &RunFlags, command: Option<&CommandFlags>, found: &mut Findings) -> Option<Config> {
     let (mut environment, mut faults) = (ProcessEnvironment::read(), Faults::default());
     environment.store.runs_credential_plugin = true;
     let config = Config::parse(run, command, &environment, &mut faults);
@@ -91,6 +148,7 @@ fn check_settings(flags: &CheckFlags, matches: &ArgMatches, found: &mut Findings
         found.warn(Topic::Settings, warning);
     }
     let config = match faults.finish(config) {
+        Ok(_) if found.has_failed() => return None,
         Ok(config) => config,
         Err(faults) => {
             for fault in faults {
@@ -129,15 +187,14 @@ fn api_server(config: &Config) -> Option<&ApiServerAccess> {
 }
 
 /// After a failure, the later steps would only repeat it.
-async fn check_store(store: &dyn Store, request: &CheckRequest) -> Findings {
+async fn check_store(store: &dyn Store, request: &CheckRequest, lock_flags: &str) -> (Findings, Option<Timings>) {
     let mut found = store.check_servers(request).await;
     if !found.has_failed() {
         found.0.extend(store.check_access(request).await.0);
     }
-    if !found.has_failed() {
-        election::check(store, request, &mut found).await;
-    }
-    found
+    let in_force =
+        if found.has_failed() { None } else { election::check(store, request, lock_flags, &mut found).await };
+    (found, in_force)
 }
 
 /// The heartbeat and the leader port advertise the same host.

@@ -35,29 +35,30 @@ struct Range {
 }
 
 impl Outlook {
-    pub(super) fn of(timings: &Timings, kind: LockKind) -> Self {
+    /// A leader renews and leads with the timings that are `in_force`. Standbys wait for the whole `lease` of the settings.
+    pub(super) fn of(lease: Duration, in_force: &Timings, kind: LockKind) -> Self {
         Self {
-            failover: failover(timings, kind),
-            store_outage: store_outage(timings, kind),
-            worst_case: worst_case(timings, kind),
+            failover: failover(lease, in_force, kind),
+            store_outage: store_outage(in_force, kind),
+            worst_case: worst_case(lease, in_force, kind),
         }
     }
 }
 
-fn failover(timings: &Timings, kind: LockKind) -> Estimate {
+fn failover(lease: Duration, timings: &Timings, kind: LockKind) -> Estimate {
     let range = if kind == LockKind::Record(RecordKind::Plain) {
         // The kernel reports the crash at once, but the last response is still valid.
         Range::new(timings.answer_validity(), timings.answer_validity())
     } else if let Some(promise) = timings.promise() {
         Range::new(promise.failover_time, promise.failover_time)
     } else {
-        Range::after_renewal(timings.lease_ttl(), timings)
+        Range::after_renewal(lease, timings)
     };
     Estimate { range, message: format!("a crashed leader is replaced after {range}") }
 }
 
 fn store_outage(timings: &Timings, kind: LockKind) -> Estimate {
-    let leads_for = timings.lease_ttl().saturating_sub(timings.safety_margin() + timings.stop_time());
+    let leads_for = timings.right();
     let (range, window) = (Range::after_renewal(leads_for, timings), timings.reconnect_window());
     let mut message = format!("the leader survives an outage of the store for {range}");
     if matches!(kind, LockKind::Etcd(_)) && timings.promise().is_none() && window < leads_for {
@@ -66,8 +67,8 @@ fn store_outage(timings: &Timings, kind: LockKind) -> Estimate {
     Estimate { range, message }
 }
 
-fn worst_case(timings: &Timings, kind: LockKind) -> Estimate {
-    let (lease, interval) = (timings.lease_ttl(), timings.keepalive_interval());
+fn worst_case(lease: Duration, timings: &Timings, kind: LockKind) -> Estimate {
+    let interval = timings.keepalive_interval();
     // New replicas do not know when the last renewal was, and need a moment to join.
     let for_newcomers = Range::new(lease.saturating_sub(interval), lease + interval);
     let (event, range) = if kind == LockKind::Record(RecordKind::Plain) {

@@ -58,7 +58,8 @@ impl From<StoreError> for Refusal {
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &ForceReleaseFlags) -> Result<Exit, Vec<ConfigFault>> {
-    let store = RunningSidecar::unless(&flags.store).map_or_else(|| flags.store.clone(), |sidecar| sidecar.store);
+    let sidecar = RunningSidecar::unless(&flags.store).or_else(|| RunningSidecar::of_election(&flags.store));
+    let store = sidecar.map_or_else(|| flags.store.clone(), |sidecar| sidecar.store);
     let mut config = ForceReleaseConfig::parse(&ForceReleaseFlags { store, ..flags.clone() })?;
     let of_sidecars = interval_of_sidecars(&config.store.description().election.name);
     config.renewal_interval_min = config.renewal_interval_min.max(of_sidecars);
@@ -81,7 +82,7 @@ fn say(line: &str) {
 async fn force_release(config: &ForceReleaseConfig) -> Result<(), Refusal> {
     let (mut access, store) = (LockAccess::new(&*config.store, config.timeout), config.store.description());
     let first = access.read().await?;
-    if first.is_missing {
+    if first.is_missing && first.blocking.is_none() {
         let why = format!(
             "{} has no lock of the election {}; check --election and --namespace with bellwether status --all",
             store.title, store.election
@@ -104,8 +105,7 @@ async fn force_release(config: &ForceReleaseConfig) -> Result<(), Refusal> {
 
 /// What the operator must know to be true.
 fn assertion(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Option<&LockHolder>) -> Result<String, Refusal> {
-    let election = &config.store.description().election;
-    let is_old = matches!(lock, BlockingLock::Record { record, server, .. } if record.written_on != *server);
+    let (election, is_old) = (&config.store.description().election, lock.is_old());
     match (holder.map(|holder| &holder.identity), &config.leader) {
         (Some(holder), Some(named)) if holder != named => {
             Err(Refusal::new(Exit::No, &format!("{holder} holds the lock, not {named}; see bellwether status")))
@@ -130,6 +130,11 @@ fn assertion(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Option<&L
             say(&format!(
                 "PostgreSQL has restarted or failed over, and may have lost the record of a leader of {election}."
             ));
+            if let BlockingLock::Missing(_) = lock {
+                say(
+                    "It has no record of this election at all, so make sure that --election and --namespace are right.",
+                );
+            }
             Ok("no replica leads, and that the work of the last leader has ended".into())
         }
     }
@@ -139,7 +144,14 @@ async fn refuse_running_process(lock: &BlockingLock, holder: &LockHolder) -> Res
     let name = &holder.identity;
     let why = match (&holder.peer, lock) {
         (Some(peer), _) => match (probe(peer).await, &peer.address) {
-            (PortState::Responds, at) => format!(
+            // The assertion is then about all replicas, and this one is known not to lead.
+            (PortState::Idle, at) if lock.is_old() => {
+                say(&format!(
+                    "The sidecar of {name} responds at {at} that it is a standby, and that its work has ended."
+                ));
+                return Ok(());
+            }
+            (PortState::Responds | PortState::Idle, at) => format!(
                 "the sidecar of {name} is alive, and responds at {at}. If it leads, use bellwether resign. If it does \
                  not, stop it first"
             ),
@@ -155,7 +167,7 @@ async fn refuse_running_process(lock: &BlockingLock, holder: &LockHolder) -> Res
             "the lock directory does not show that {name} and its work have ended. Stop them, and a standby takes over \
              by itself"
         ),
-        (None, BlockingLock::Keys { .. } | BlockingLock::Record { .. }) => return Ok(()),
+        (None, BlockingLock::Keys { .. } | BlockingLock::Record { .. } | BlockingLock::Missing(_)) => return Ok(()),
     };
     Err(Refusal::new(Exit::No, &why))
 }
@@ -185,7 +197,10 @@ fn renewal_interval(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Op
     let of_released_row = || {
         let BlockingLock::Record { record, .. } = lock else { return None };
         let term = record.note.term.as_ref();
-        let default = default_keepalive_interval(record.duration()?, term.is_some_and(|term| term.peer.is_some()));
+        let default = default_keepalive_interval(
+            record.duration().filter(|it| !it.is_zero())?,
+            term.is_some_and(|term| term.peer.is_some()),
+        );
         Some(term.and_then(|term| term.keepalive_interval).unwrap_or(default))
     };
     let interval = holder.and_then(LockHolder::renewal_interval).or_else(of_released_row).unwrap_or(LEASE_TTL_DEFAULT);

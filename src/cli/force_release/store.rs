@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use crate::election::etcd::{EtcdEffect, EtcdEvent, Request};
 use crate::election::{
-    BlockingLock, Effect, Event, ForcedWrite, LockKind, RecordCall, RecordEffect, RecordEvent, RecordRequest,
+    BlockingLock, Effect, Event, ForcedWrite, LockKind, RecordAnswer, RecordCall, RecordEffect, RecordEvent,
+    RecordRequest, RecordWrite,
 };
 use crate::ids::{EndpointId, Identity, LeaseId, Nonce, OpId};
 use crate::input::HumanDuration;
-use crate::stores::contract::{LockAdapter, LockHolder, LockReport, LockState, Store, StoreError, Surveyor};
+use crate::stores::contract::{
+    ElectionState, LockAdapter, LockHolder, LockReport, LockState, Store, StoreError, Surveyor,
+};
 use crate::timings::{Timings, TimingsRequest};
 
 /// One read of the leader lock.
@@ -32,8 +35,8 @@ impl<'a> LockAccess<'a> {
     }
 
     pub(super) async fn read(&mut self) -> Result<Reading, StoreError> {
-        let election = self.surveyor.survey_lock().await?.elections.pop().filter(|it| !it.is_missing());
-        let is_missing = election.is_none();
+        let election = self.surveyor.survey_lock().await?.elections.pop();
+        let is_missing = election.as_ref().is_none_or(ElectionState::is_missing);
         let state = election.map_or(Ok(LockState::Missing), |election| election.lock)?;
         let blocking = match (&state, self.store.description().kind()) {
             (LockState::Keys(keys), _) => keys.lock.as_ref().and_then(|lock| {
@@ -42,6 +45,7 @@ impl<'a> LockAccess<'a> {
             (LockState::Record { record, server, .. }, LockKind::Record(kind)) => {
                 BlockingLock::of_record(record, *server, kind)
             }
+            (LockState::MissingAfterFailover(server), _) => Some(BlockingLock::Missing(*server)),
             (LockState::Record { .. } | LockState::Missing, _) => None,
         };
         Ok(Reading { holder: state.holder(), blocking, is_missing })
@@ -57,23 +61,26 @@ impl<'a> LockAccess<'a> {
         let mut adapter =
             self.store.lock(&Identity::new("force-release"), nonce, &timings).map_err(|it| it.to_string())?;
         let (id, timeout) = (OpId(0), self.timeout);
+        let of_record = |call| Effect::Record(RecordEffect::Request(RecordRequest { id, timeout, call }));
         match write {
             ForcedWrite::Etcd(call) => {
                 let endpoint = EndpointId(attempt % self.store.description().endpoints().len());
                 let request = Request { id, endpoint, timeout, queued: over.queued(), call: *call };
-                send(&mut *adapter, timeout, Effect::Etcd(EtcdEffect::Request(request))).await
+                send(&mut *adapter, timeout, Effect::Etcd(EtcdEffect::Request(request))).await.map(drop)
             }
             ForcedWrite::Record(write) => {
                 // A write replaces the whole object, so the adapter must know the fields that the core does not.
-                for call in [RecordCall::Read, RecordCall::Write(write)] {
-                    send(
-                        &mut *adapter,
-                        timeout,
-                        Effect::Record(RecordEffect::Request(RecordRequest { id, timeout, call })),
-                    )
-                    .await?;
-                }
-                Ok(())
+                send(&mut *adapter, timeout, of_record(RecordCall::Read)).await?;
+                send(&mut *adapter, timeout, of_record(RecordCall::Write(write))).await.map(drop)
+            }
+            ForcedWrite::Creation(creation) => {
+                send(&mut *adapter, timeout, of_record(RecordCall::Read)).await?;
+                let created = send(&mut *adapter, timeout, of_record(RecordCall::Create(creation))).await?;
+                let Some(RecordAnswer::Written(record)) = created else {
+                    unreachable!("a creation returns its record")
+                };
+                let release = RecordWrite::over(&record, creation.server);
+                send(&mut *adapter, timeout, of_record(RecordCall::Write(Box::new(release)))).await.map(drop)
             }
         }
     }
@@ -88,20 +95,20 @@ impl Reading {
 }
 
 /// An adapter would wait beyond its attempt timeout, but `--timeout` is a limit.
-async fn send(adapter: &mut dyn LockAdapter, limit: Duration, request: Effect) -> Result<(), String> {
+async fn send(adapter: &mut dyn LockAdapter, limit: Duration, request: Effect) -> Result<Option<RecordAnswer>, String> {
     adapter.carry_out(request);
     let late = |_elapsed| format!("no answer within {}", HumanDuration(limit));
     tokio::time::timeout(limit, response(adapter)).await.map_err(late)?
 }
 
-async fn response(adapter: &mut dyn LockAdapter) -> Result<(), String> {
+async fn response(adapter: &mut dyn LockAdapter) -> Result<Option<RecordAnswer>, String> {
     loop {
         match adapter.next_report().await.map_err(|error| error.to_string())? {
             LockReport::Event(Event::Etcd(EtcdEvent::Answered { result, .. })) => {
-                return result.map(drop).map_err(|error| error.message);
+                return result.map(|_| None).map_err(|error| error.message);
             }
             LockReport::Event(Event::Record(RecordEvent::Answered { result, .. })) => {
-                return result.map(drop).map_err(|error| error.message.to_string());
+                return result.map(Some).map_err(|error| error.message.to_string());
             }
             LockReport::Event(_) | LockReport::ApiServer(_) => {}
         }

@@ -135,7 +135,7 @@ mod tests {
     use crate::cli::status::json;
     use crate::cli::status::report::ReportedLeader;
     use crate::cli::status::roles::{ListState, RegisteredCandidate, with_roles};
-    use crate::election::Readiness;
+    use crate::election::{Readiness, WorkStatus};
     use crate::time::WallTime;
 
     fn report() -> StatusReport {
@@ -160,6 +160,7 @@ mod tests {
                 lease_remaining_s: Some(12),
             }),
             leader_is_unknown: false,
+            work: WorkStatus::Running,
             wait: None,
             warnings: Vec::new(),
             recent_terms: Vec::new(),

@@ -3,9 +3,13 @@
 use serde::Serialize;
 
 use super::jobs;
-use super::page::{Page, Style, Table};
+use super::page::{Page, Style, Table, Unlisted};
 use super::report::{ReportSource, StatusReport};
+use crate::election::WorkStatus;
 use crate::input::printable;
+
+/// A sidecar that may not lead writes nothing, and etcd keeps no key of one that has ended.
+const UNLISTED: &str = "An election without any entry in the store cannot be listed.";
 
 /// The elections of a store.
 #[derive(Debug, Serialize)]
@@ -26,10 +30,10 @@ impl ElectionList {
     pub fn has_all_leaders(&self) -> bool {
         self.notes.is_empty()
             && !self.elections.is_empty()
-            && self.elections.iter().all(|election| election.leader.is_some())
+            && self.elections.iter().all(|election| election.work == WorkStatus::Running)
     }
 
-    /// The elections, their jobs, and all notes.
+    /// The elections, their jobs, and all notes. Those without a leader come first, because a screen can cut the list.
     pub fn page(&self, style: Style) -> Page {
         let election = |it: &StatusReport| {
             let dash = || "-".to_owned();
@@ -49,9 +53,11 @@ impl ElectionList {
             let [job, began, by, result] = jobs::row(run, style);
             [election, job, began, by, result]
         };
+        let mut elections: Vec<_> = self.elections.iter().collect();
+        elections.sort_by_key(|it| it.work == WorkStatus::Running);
         let runs = self.elections.iter().flat_map(|it| it.jobs.iter().map(|run| (printable(&it.election), run)));
         let of_elections =
-            self.elections.iter().flat_map(|it| it.notes.iter().map(|note| format!("{}: {note}", it.election)));
+            elections.iter().flat_map(|it| it.notes.iter().map(|note| format!("{}: {note}", it.election)));
         let place = self.namespace.as_ref().map(|it| format!(" in the namespace {it}")).unwrap_or_default();
         Page {
             facts: Vec::new(),
@@ -59,12 +65,15 @@ impl ElectionList {
                 .chain(self.notes.iter().chain(&self.warnings).cloned())
                 .map(|note| printable(&note))
                 .collect(),
-            nothing: self.elections.is_empty().then(|| format!("The store has no elections{place}.")),
+            nothing: self.elections.is_empty().then(|| format!("The store has no elections{place}. {UNLISTED}")),
             tables: vec![
-                Table::new(
-                    ["ELECTION", "LOCK", "LEADER", "TERM", "SINCE", "JOBS"],
-                    self.elections.iter().map(election),
-                ),
+                Table {
+                    unlisted: Unlisted::Others(UNLISTED),
+                    ..Table::new(
+                        ["ELECTION", "LOCK", "LEADER", "TERM", "SINCE", "JOBS"],
+                        elections.iter().copied().map(election),
+                    )
+                },
                 Table::new(["ELECTION", "JOB", "LAST RUN", "BY", "RESULT"], runs.map(run)),
             ],
         }

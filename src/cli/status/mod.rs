@@ -17,6 +17,7 @@ mod terms;
 mod watch;
 
 use std::fmt::Write as _;
+use std::io::{IsTerminal as _, stdout};
 
 use anyhow::anyhow;
 use serde::Serialize;
@@ -24,11 +25,13 @@ use serde::Serialize;
 use self::list::ElectionList;
 use self::page::{Page, Style};
 use self::report::StatusReport;
+use self::screen::Screen;
 use self::store::Connections;
 use super::exit::Exit;
 use super::output::{no_answer, print};
 use super::running_sidecar::RunningSidecar;
 use crate::clock;
+use crate::election::WorkStatus;
 use crate::input::{ConfigFault, Setting, is_unprintable};
 use crate::settings::{StatusConfig, StatusFlags, StatusFormat, StatusSource};
 
@@ -45,7 +48,7 @@ lists only the leader and up to three standbys.
 
 Exit codes:
   0   The status was printed, even if there is no leader or the election was not found.
-  1   The status was printed, but you passed --require-leader and there is no leader, or it is silent.
+  1   The status was printed, but you passed --require-leader and no leader is known to be alive and working.
   2   The store did not respond, or no sidecar of this election responded.
   64  A flag or an environment variable is invalid.
 
@@ -90,14 +93,30 @@ pub async fn run(flags: &StatusFlags) -> Result<Exit, Vec<ConfigFault>> {
         Err(error) => return Ok(no_answer(format!("{error:#}"))),
     };
     print(&match format {
-        StatusFormat::Table => status.page(Style::full(clock::now().wall)).in_full(),
+        StatusFormat::Table => table(&status),
         StatusFormat::Json => json(&status),
     });
-    let has_leader = match status {
-        Status::One(report) => report.leader.is_some(),
+    let is_working = match status {
+        Status::One(report) => report.work == WorkStatus::Running,
         Status::All(list) => list.has_all_leaders(),
     };
-    Ok(if requires_leader && !has_leader { Exit::No } else { Exit::Done })
+    Ok(if requires_leader && !is_working { Exit::No } else { Exit::Done })
+}
+
+/// On a terminal, a table that is too wide shows ages instead of times, and then shortens its cells.
+fn table(status: &Status) -> String {
+    let full = Style::full(clock::now().wall);
+    let mut page = status.page(full);
+    if !stdout().is_terminal() {
+        return page.in_full();
+    }
+    let screen = Screen::of_stdout();
+    for (table, brief) in page.tables.iter_mut().zip(status.page(Style { is_brief: true, ..full }).tables) {
+        if !screen.fits(table) {
+            *table = brief;
+        }
+    }
+    screen.whole(&page)
 }
 
 /// A read of the store needs no flags beside a sidecar.

@@ -1,6 +1,5 @@
 //! What `status` shows to people, before it is laid out: in full here, and for a terminal's size in `screen.rs`.
 
-use std::fmt::{self, Write as _};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -91,6 +90,10 @@ impl Table {
         std::iter::once(titles).chain(self.rows.iter().take(rows).cloned()).collect()
     }
 
+    fn in_full(&self) -> Vec<String> {
+        aligned(&self.first(self.rows_max)).into_iter().chain(self.footer(self.rows_max)).collect()
+    }
+
     /// The line below the first rows.
     pub fn footer(&self, rows: usize) -> Option<String> {
         match (self.rows.len().saturating_sub(rows), self.unlisted) {
@@ -104,30 +107,33 @@ impl Table {
 }
 
 /// An empty line, and then the rows below their titles.
-impl fmt::Display for Table {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.rows.is_empty() {
-            return Ok(());
-        }
-        let lines = aligned(&self.first(self.rows_max)).into_iter().chain(self.footer(self.rows_max));
-        std::iter::once(String::new()).chain(lines).try_for_each(|line| writeln!(f, "{line}"))
+#[cfg(test)]
+impl std::fmt::Display for Table {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.rows.is_empty() { Ok(()) } else { write!(f, "\n{}\n", self.in_full().join("\n")) }
     }
 }
 
 impl Page {
+    /// For a pipe, which has no width.
     pub fn in_full(&self) -> String {
+        self.render(|_, sentence| vec![sentence.to_owned()], Table::in_full)
+    }
+
+    /// All of the page. `wrap` gets a sentence and the width of what stands before it, and returns its lines.
+    pub fn render(&self, wrap: impl Fn(usize, &str) -> Vec<String>, rows: impl Fn(&Table) -> Vec<String>) -> String {
+        let lines_of = |label: String, sentence: &str| {
+            let labels = std::iter::once(label.clone()).chain(std::iter::repeat(" ".repeat(label.len())));
+            labels.zip(wrap(label.len(), sentence)).map(|(label, line)| label + &line).collect::<Vec<_>>()
+        };
         let (above, below) = if self.facts.is_empty() { (&[][..], &*self.notes) } else { (&*self.notes, &[][..]) };
-        let mut text = String::new();
-        let facts = self.facts.iter().map(|(label, value)| (*label, value));
-        for (label, value) in facts.chain(above.iter().map(|note| ("Note", note))) {
-            let _infallible = writeln!(text, "{}", labelled(label, value));
-        }
-        text.extend(self.nothing.iter().map(|sentence| format!("\n{sentence}\n")));
-        text.extend(self.tables.iter().map(Table::to_string));
-        for (index, note) in below.iter().enumerate() {
-            let _infallible = writeln!(text, "{}Note  {note}", if index == 0 { "\n" } else { "" });
-        }
-        text.trim_start_matches('\n').to_owned()
+        let facts = self.facts.iter().map(|(label, value)| (*label, value)).chain(above.iter().map(|it| ("Note", it)));
+        let mut blocks = vec![facts.flat_map(|(label, value)| lines_of(labelled(label, ""), value)).collect()];
+        blocks.extend(self.nothing.iter().map(|sentence| wrap(0, sentence)));
+        blocks.extend(self.tables.iter().filter(|table| !table.rows.is_empty()).map(rows));
+        blocks.push(below.iter().flat_map(|note| lines_of(format!("Note{GAP}"), note)).collect());
+        let blocks = blocks.iter().filter(|lines| !lines.is_empty()).map(|lines| lines.join("\n") + "\n");
+        blocks.collect::<Vec<_>>().join("\n")
     }
 }
 

@@ -1,12 +1,14 @@
 //! The status of an election, from a sidecar or from its store. It is also the JSON for programs.
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use strum::IntoStaticStr;
 
 use super::terms::SeenTerm;
 use crate::api::DeputyBody;
+use crate::election::{LeaderEvidence, WorkStatus};
 use crate::jobs::RunJson;
 use crate::locks::{GroupJson, HolderJson};
+use crate::named::Named as _;
 use crate::survey::{LockWait, Silence};
 
 /// An election at one moment.
@@ -28,6 +30,9 @@ pub struct StatusReport {
     /// The source cannot read the lock, so there may be a leader. Left out if it can.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub leader_is_unknown: bool,
+    /// Whether the work is being done, as far as the source knows.
+    #[serde(serialize_with = "by_name")]
+    pub work: WorkStatus,
     /// What the candidates wait for. Left out if the lock is free or is being renewed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<LockWait>,
@@ -64,6 +69,10 @@ pub struct StatusReport {
     /// The groups of shards. Left out if there is none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<GroupJson>,
+}
+
+fn by_name<S: Serializer>(work: &WorkStatus, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(work.as_str())
 }
 
 /// The leader.
@@ -163,7 +172,7 @@ pub enum CandidateRole {
 
 impl StatusReport {
     /// Replaces the leader with the wait for its lock. Whatever has stopped it may have stopped the other candidates too.
-    pub fn add_wait(&mut self, wait: LockWait) {
+    pub fn add_wait(&mut self, wait: LockWait, lock_flags: &str) {
         let me = if let ReportSource::Sidecar { identity, .. } = &self.told_by { Some(identity) } else { None };
         let mut holder = wait.silence().map(|silence| &silence.holder);
         for candidate in &mut self.candidates {
@@ -174,7 +183,8 @@ impl StatusReport {
             }
         }
         self.since = wait.silence().map(|silence| silence.silent_since.clone());
-        self.notes.splice(..0, wait.sentences());
+        self.notes.splice(..0, wait.sentences(lock_flags));
+        self.work = WorkStatus::of(wait.evidence());
         (self.leader, self.deputy, self.wait) = (None, None, Some(wait));
     }
 
@@ -205,6 +215,7 @@ impl StatusReport {
             record: None,
             leader: None,
             leader_is_unknown: false,
+            work: WorkStatus::of(LeaderEvidence::Unseen),
             wait: None,
             warnings: Vec::new(),
             recent_terms: Vec::new(),

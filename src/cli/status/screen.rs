@@ -7,6 +7,10 @@ use super::shorten::{beginning, shorten, shorten_all};
 
 /// A long error must leave room for the status.
 const WRAPPED_LINES_MAX: usize = 4;
+/// A line has room for at least one character, so that wrapping ends.
+const CHARACTER_WIDTH_MAX: usize = 3;
+/// Advice that ends with a command has these words before it.
+const BEFORE_COMMAND: &str = " with: ";
 
 #[derive(Clone, Copy, Debug)]
 pub struct Screen {
@@ -39,6 +43,16 @@ impl Screen {
         lines.iter().map(|line| beginning(line, self.columns).to_owned()).collect()
     }
 
+    /// The whole page, however many rows that takes.
+    pub fn whole(self, page: &Page) -> String {
+        let wrap = |before: usize, sentence: &str| wrap(sentence, self.columns.saturating_sub(before), usize::MAX);
+        page.render(wrap, |table| self.table(table, table.rows_max).collect())
+    }
+
+    pub fn fits(self, table: &Table) -> bool {
+        aligned(&table.first(table.rows_max)).iter().all(|line| width(line) <= self.columns)
+    }
+
     fn lines(self, page: &Page, rows: usize) -> Vec<String> {
         let facts = page.facts.iter().flat_map(|(label, value)| {
             // The line without a label is a sentence that ends with the cause.
@@ -63,7 +77,7 @@ impl Screen {
     /// The widest columns give up room first.
     fn table(self, table: &Table, rows: usize) -> impl Iterator<Item = String> {
         // One more row takes no more room than the line that would count it.
-        let rows = if table.rows.len() == rows + 1 { rows + 1 } else { rows };
+        let rows = if table.rows.len().saturating_sub(rows) == 1 { rows + 1 } else { rows };
         let mut cells = table.first(rows);
         let widths = column_widths(&cells);
         let room = self.columns.saturating_sub(GAP.len() * (widths.len() - 1));
@@ -83,14 +97,7 @@ impl Screen {
 
     /// A label and a sentence, on several lines.
     pub fn wrapped(self, label: &str, sentence: &str) -> Vec<String> {
-        let (room, mut lines, mut rest) = (self.room_for_a_value(), Vec::new(), sentence);
-        while width(rest) > room && lines.len() + 1 < WRAPPED_LINES_MAX {
-            let line = beginning(rest, room);
-            let line = line.rsplit_once(' ').map_or(line, |(words, _)| words);
-            lines.push(line.to_owned());
-            rest = rest[line.len()..].trim_start();
-        }
-        lines.push(shorten(rest, room));
+        let lines = wrap(sentence, self.room_for_a_value(), WRAPPED_LINES_MAX);
         lines.iter().enumerate().map(|(index, line)| labelled(if index == 0 { label } else { "" }, line)).collect()
     }
 
@@ -117,6 +124,40 @@ impl Screen {
     }
 }
 
+/// The lines of a sentence. A command at its end begins a line of its own, and can still be pasted into a shell.
+fn wrap(sentence: &str, room: usize, lines_max: usize) -> Vec<String> {
+    let command_at = sentence.find(BEFORE_COMMAND).filter(|_| width(sentence) > room);
+    let (text, command) = sentence.split_at(command_at.map_or(sentence.len(), |at| at + BEFORE_COMMAND.len()));
+    let (mut lines, mut rest) = (Vec::new(), text.trim_end());
+    while width(rest) > room && lines.len() + 1 < lines_max {
+        let line = beginning(rest, room.max(CHARACTER_WIDTH_MAX));
+        let line = line.rsplit_once(' ').map_or(line, |(words, _)| words);
+        lines.push(line.to_owned());
+        rest = rest[line.len()..].trim_start();
+    }
+    lines.push(shorten(rest, room));
+    if !command.is_empty() {
+        lines.extend(wrap_command(command, room));
+    }
+    lines
+}
+
+/// Breaks only before a flag, because a value may be quoted.
+fn wrap_command(command: &str, room: usize) -> Vec<String> {
+    let mut parts = command.split(" --");
+    let mut lines = vec![parts.next().unwrap_or_default().to_owned()];
+    for flag in parts {
+        let line = lines.last_mut().expect("the first line exists");
+        if width(line) + width(flag) + " -- \\".len() <= room {
+            line.extend([" --", flag]);
+        } else {
+            line.push_str(" \\");
+            lines.push(format!("--{flag}"));
+        }
+    }
+    lines
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -135,6 +176,15 @@ mod tests {
             let lines = Screen { columns, rows }.lay_out(&["header".into()], &page);
             assert!(lines.len() < rows.max(2) && lines.iter().all(|line| width(line) <= columns), "{lines:#?}");
         }
+    }
+
+    #[test]
+    fn the_whole_page_fits_the_width_and_its_command_can_be_pasted() {
+        let note = "only if it is dead, end the wait with: bellwether force-release --leader 'a b' --election web";
+        let whole = Screen { columns: 52, rows: 1 }.whole(&Page { notes: vec![note.into()], ..page() });
+        assert!(whole.lines().all(|line| width(line) <= 52) && whole.lines().count() > 1000, "{whole}");
+        let command = "with:\n          bellwether force-release --leader 'a b' \\\n          --election web\n";
+        assert!(whole.contains(command), "{whole}");
     }
 
     #[test]

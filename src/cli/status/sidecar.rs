@@ -12,11 +12,14 @@ use super::roles::{ListState, RegisteredCandidate, with_roles};
 use super::terms::SeenTerm;
 use super::{jobs, locks};
 use crate::api::DeputyBody;
-use crate::cli::ask::ask;
-use crate::election::{NotLeading, Readiness};
+use crate::cli::ask::{AskError, ask};
+use crate::election::{LeaderEvidence, NotLeading, Readiness, WorkStatus};
+use crate::input::shell_word;
 use crate::named::Named as _;
 use crate::settings::{ApiAddress, SidecarQuery};
+use crate::stores::contract::ElectionName;
 use crate::survey::LockWait;
+use crate::workers::Worker;
 
 /// Requests `/status`, and then the stored lock, the jobs, the locks and the shards.
 async fn ask_sidecar(address: &ApiAddress, timeout: Duration, store_timeout: Duration) -> anyhow::Result<StatusReport> {
@@ -35,9 +38,11 @@ async fn ask_sidecar(address: &ApiAddress, timeout: Duration, store_timeout: Dur
     let is_store_read = matches!(stored, Some(Ok(Some(_))));
     let mut report = match stored {
         Some(Ok(Some(stored))) => report_with_stored(address, body, stored),
-        Some(Ok(None)) | None => report(address, body),
+        // An older sidecar cannot read its store on demand. It names a holder only until that holder's lease ends.
+        Some(Ok(None)) => report(address, body, LeaderEvidence::Renewing),
+        None => report(address, body, LeaderEvidence::Unchecked),
         Some(Err(why)) => {
-            let mut report = report(address, body);
+            let mut report = report(address, body, LeaderEvidence::Unchecked);
             report.notes.push(format!("the holder's renewals and the list of candidates were not checked: {why}"));
             report
         }
@@ -67,7 +72,12 @@ pub async fn read_status(query: &SidecarQuery) -> anyhow::Result<StatusReport> {
     let SidecarQuery { address, timeout, store_timeout, lock, wanted, otherwise } = query;
     let report = ask_sidecar(address, *timeout, *store_timeout).await;
     if lock.is_none() && wanted.is_any() {
-        return report;
+        return report.map_err(|error| match (error.downcast_ref(), &wanted.store_variable) {
+            (Some(AskError::Connect { .. } | AskError::Timeout { .. }), Some(variable)) => {
+                anyhow!("{error:#} To read the store that {variable} names instead, add --from store")
+            }
+            _ => error,
+        });
     }
     // A sidecar does not say whether its lock is `etcd`, `queue` or `lease`.
     let checked = report.and_then(|report| {
@@ -102,6 +112,7 @@ struct SidecarStatus {
     part: Option<String>,
     not_leading: Option<String>,
     not_leading_reason: Option<String>,
+    blocked: Option<String>,
     worker: Option<String>,
     deputy: Option<DeputyBody>,
     #[serde(default)]
@@ -120,6 +131,23 @@ struct SidecarStatus {
 impl SidecarStatus {
     fn contact(&self) -> Option<&str> {
         self.etcd.as_deref().or(self.store.as_deref())
+    }
+
+    /// `of_other` is what is known of another leader that this sidecar names.
+    fn evidence(&self, of_other: LeaderEvidence) -> LeaderEvidence {
+        let has_led_last = self.recent_terms.first().is_some_and(|term| term.name == self.identity);
+        match self.name.as_str() {
+            "" if self.state == "standing_down" && has_led_last => LeaderEvidence::Draining,
+            "" if self.contact().is_some_and(|contact| contact != "connected") => LeaderEvidence::Unseen,
+            "" if self.not_leading_reason.as_deref() == Some(NotLeading::IdentityTaken.as_str()) => {
+                LeaderEvidence::Unseen
+            }
+            "" => LeaderEvidence::Nobody,
+            name if name == self.identity && self.state == "leading" => {
+                LeaderEvidence::Itself(Worker::named(self.worker.as_deref()))
+            }
+            _ => of_other,
+        }
     }
 
     /// The leader's own time, so that all replicas agree. `since` is when this sidecar first saw the leader. That is when
@@ -161,13 +189,15 @@ async fn ask_for_stored(address: &ApiAddress, timeout: Duration) -> Result<Optio
 /// The sidecar's own list of candidates can be old, and it does not know whether another leader still renews.
 fn report_with_stored(address: &ApiAddress, mut body: SidecarStatus, stored: StoredStatus) -> StatusReport {
     let leads = body.name == body.identity;
+    let (namespace, name) = body.election.split_once('/').unwrap_or_default();
+    let election = ElectionName { namespace: namespace.to_owned(), name: name.to_owned() };
     (body.candidates, body.candidates_total) = (stored.candidates, stored.candidates_total);
     if !leads && !body.name.is_empty() {
         body.deputy = stored.deputy;
     }
-    let mut report = StatusReport { warnings: stored.warnings, ..report(address, body) };
+    let mut report = StatusReport { warnings: stored.warnings, ..report(address, body, LeaderEvidence::Renewing) };
     if let Some(wait) = stored.wait.filter(|_| !leads) {
-        report.add_wait(wait);
+        report.add_wait(wait, &election.flags());
     }
     report
 }
@@ -196,7 +226,7 @@ struct SidecarEndpoint {
     failure: Option<String>,
 }
 
-fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
+fn report(address: &ApiAddress, body: SidecarStatus, of_other: LeaderEvidence) -> StatusReport {
     // A sidecar reads the list of candidates only now and then, but always knows its own state.
     let gated = [
         NotLeading::NeverLeads,
@@ -214,7 +244,8 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         Some(why) if gated.contains(&why) => ListState::Without(&body.identity),
         Some(_) | None => ListState::Current,
     };
-    let notes = notes(&body, line);
+    let evidence = body.evidence(of_other);
+    let notes = notes(&body, line, evidence);
     let since = body.leading_since();
     let leader = (!body.name.is_empty()).then_some(body.name);
     let queue = body.candidates.into_iter().map(|candidate| RegisteredCandidate {
@@ -257,6 +288,7 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         },
         notes,
         leader_is_unknown,
+        work: WorkStatus::of(evidence),
         recent_terms: body.recent_terms,
         wait: None,
         warnings: Vec::new(),
@@ -268,7 +300,7 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
     }
 }
 
-fn notes(body: &SidecarStatus, line: ListState<'_>) -> Vec<String> {
+fn notes(body: &SidecarStatus, line: ListState<'_>, evidence: LeaderEvidence) -> Vec<String> {
     let mut notes = Vec::new();
     if line == ListState::Past {
         let store = match (&body.etcd, &body.lock) {
@@ -278,19 +310,23 @@ fn notes(body: &SidecarStatus, line: ListState<'_>) -> Vec<String> {
         };
         notes.push(format!("this sidecar gets no usable answer from {store}: this status is from its last contact"));
     }
-    if body.state == "standing_down" && body.recent_terms.first().is_some_and(|term| term.name == body.identity) {
-        notes.push(format!("{} keeps the lock until its work has stopped, within --drain-timeout", body.identity));
+    if let Some(why) = body.blocked.as_ref().filter(|why| body.not_leading.as_ref() != Some(why)) {
+        notes.push(format!("{} could not lead even with a free lock: {why}", body.identity));
     }
-    if let Some(worker) =
-        body.worker.as_deref().filter(|it| body.name == body.identity && !["present", "returned"].contains(it))
-    {
-        let why = if worker == "command_failing" {
-            "the command keeps failing; see its output"
-        } else {
-            "the last worker has ended; see the application's log"
-        };
-        notes.push(format!("nobody does the leader's work: {why}"));
-    }
+    let waiting = body.candidates.iter().find(|it| it.worker);
+    notes.extend(match (evidence, waiting) {
+        (LeaderEvidence::Draining, _) => {
+            Some(format!("{} keeps the lock until its work has stopped, within --drain-timeout", body.identity))
+        }
+        (LeaderEvidence::Itself(Worker::Returned), Some(standby)) => Some(format!(
+            "the leader's work has returned, and a worker waits on a standby; if the work will not begin again here, move it \
+             with: bellwether resign --to {}",
+            shell_word(&standby.identity)
+        )),
+        (LeaderEvidence::Itself(_), _) => WorkStatus::of(evidence).reason().map(str::to_owned),
+        // The line of the leader says it, or the note about the store.
+        (LeaderEvidence::Renewing | LeaderEvidence::Unchecked | LeaderEvidence::Silent | LeaderEvidence::Nobody | LeaderEvidence::Unseen, _) => None,
+    });
     notes.extend(body.endpoints.iter().filter_map(endpoint_note));
     notes
 }

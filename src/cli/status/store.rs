@@ -6,10 +6,11 @@ use super::list::ElectionList;
 use super::report::{ReportSource, StatusReport};
 use super::{Status, jobs, locks, stored_lock};
 use crate::clock;
+use crate::input::shell_word;
 use crate::locks::{list_groups, list_holders};
 use crate::settings::StoreQuery;
 use crate::stores::contract::{
-    Claims, ClaimsUser, ElectionState, LockState, StoreDescription, StoreError, Survey, SurveyScope, Surveyor,
+    Claims, ClaimsUser, ElectionState, LockAddress, LockState, StoreError, Survey, SurveyScope, Surveyor,
 };
 use crate::stores::formats::job::read_record;
 use crate::time::WallTime;
@@ -29,7 +30,7 @@ pub struct Connections {
 }
 
 pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<Status, StoreError> {
-    let StoreQuery { store, scope, timeout } = query;
+    let StoreQuery { store, scope, timeout, flags: _ } = query;
     let (surveyor, claims) = (kept.surveyor.get_or_insert_with(|| store.surveyor(*timeout)), kept.claims.take());
     let Survey { mut elections, is_cut, mut notes, warnings } = surveyor.survey(*scope).await?;
     let (store, now) = (store.description(), clock::now().wall);
@@ -40,7 +41,7 @@ pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<S
         let advice = if namespace.is_some() { "name one election instead" } else { "choose a part with --namespace" };
         notes.extend(is_cut.then(|| format!("the list is cut, because the store has too many entries; {advice}")));
         let with_lock =
-            |election: ElectionState| StatusReport { lock: Some(election.kind.into()), ..report(store, election, now) };
+            |election: ElectionState| StatusReport { lock: Some(election.kind.into()), ..report(query, election, now) };
         let elections = elections.into_iter().map(with_lock).collect();
         return Ok(Status::All(ElectionList { namespace, elections, notes, warnings }));
     }
@@ -52,7 +53,7 @@ pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<S
         records: Ok(Vec::new()),
     });
     election.lock.as_ref().map_err(Clone::clone)?;
-    let mut report = report(store, election, now);
+    let mut report = report(query, election, now);
     let claims = claims.unwrap_or_else(|| query.store.claims(ClaimsUser::Reader));
     // A note says that the table or the folder is missing. The reader of claims would remember that.
     kept.claims = notes.is_empty().then(|| Arc::clone(&claims));
@@ -73,8 +74,23 @@ pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<S
     Ok(Status::One(Box::new(report)))
 }
 
-fn report(store: &StoreDescription, election: ElectionState, now: WallTime) -> StatusReport {
-    let missing = election.is_missing();
+/// A listed election may have another kind and another name of its lock than the flags and variables here.
+fn lock_flags(query: &StoreQuery, election: &ElectionState) -> String {
+    if query.scope == SurveyScope::Election {
+        return query.flags.of_lock(&election.name);
+    }
+    let (mut flags, store) = (query.flags.clone(), query.store.description());
+    flags.lock.lock.unset();
+    let name = match store.address {
+        LockAddress::Key { .. } => format!(" --lock-key {}", shell_word(&election.place)),
+        LockAddress::Lease { .. } => format!(" --lease-name {}", shell_word(&election.place)),
+        LockAddress::Record { .. } => String::new(),
+    };
+    format!("{} --lock {}{name}", flags.of_lock(&election.name), election.kind)
+}
+
+fn report(query: &StoreQuery, election: ElectionState, now: WallTime) -> StatusReport {
+    let (store, missing, lock_flags) = (query.store.description(), election.is_missing(), lock_flags(query, &election));
     let ElectionState { name, kind, place, lock, records } = election;
     let source = if let Ok(LockState::Keys(keys)) = &lock {
         ReportSource::Etcd { lock_key: place.clone(), revision: keys.revision.0 }
@@ -87,7 +103,7 @@ fn report(store: &StoreDescription, election: ElectionState, now: WallTime) -> S
         ..StatusReport::empty(name.to_string(), source)
     };
     let mut report = match lock {
-        Ok(lock) => stored_lock::report(empty, &lock, now),
+        Ok(lock) => stored_lock::report(empty, &lock, store.kind(), &lock_flags, now),
         Err(error) => {
             StatusReport { leader_is_unknown: true, notes: vec![format!("the lock cannot be read: {error}")], ..empty }
         }

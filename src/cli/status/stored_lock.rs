@@ -3,22 +3,36 @@
 use super::report::{ReportedLeader, StatusReport};
 use super::roles::{ListState, RegisteredCandidate, with_roles};
 use crate::api::DeputyBody;
-use crate::election::etcd::LockKey;
-use crate::input::shell_word;
+use crate::election::{LeaderEvidence, LockKind, WorkStatus};
 use crate::stores::contract::{LockHolder, LockState, RenewalSign};
-use crate::survey::LockWait;
+use crate::survey::{StoredLeader, blockage};
 use crate::time::WallTime;
 use crate::timestamps::seconds;
+use crate::timings::{Timings, TimingsRequest};
 
-/// Fills an empty report.
-pub fn report(mut report: StatusReport, lock: &LockState, now: WallTime) -> StatusReport {
-    let holder = lock.holder().map(|holder| with_age(holder, now));
-    let leader = holder.as_ref().filter(|holder| !holder.has_gone);
+const FOREIGN_KEY: &str =
+    "the holder of the lock is not a registered candidate: it is another program, or has just left";
+const AFTER_FAILOVER: &str = "PostgreSQL has failed over, and may have lost the lock; a sidecar of this election waits for one lease from its start";
+
+/// Fills an empty report. `lock_flags` name the lock in advice.
+pub fn report(
+    mut report: StatusReport,
+    lock: &LockState,
+    kind: LockKind,
+    lock_flags: &str,
+    now: WallTime,
+) -> StatusReport {
+    let StoredLeader { holder, wait, evidence } = StoredLeader::of(lock, now);
+    let leader = holder.as_ref().filter(|_| evidence != LeaderEvidence::Nobody || wait.is_some());
+    report.work = WorkStatus::of(evidence);
+    // The replicas' timings are not known here. These fit into every lease.
+    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
+    report.notes.extend(blockage(lock, kind, timings));
     let mut line = ListState::Current;
     match lock {
         LockState::Keys(keys) => {
-            let of_lock = keys.lock.iter().flat_map(|lock| notes(&keys.lock_key, lock, keys.holder_key.is_none()));
-            report.notes = of_lock.chain(keys.warnings.iter().cloned()).collect();
+            report.notes.extend((leader.is_some() && keys.holder_key.is_none()).then(|| FOREIGN_KEY.to_owned()));
+            report.notes.extend(keys.warnings.iter().cloned());
             report.since = keys.holder_key.as_ref().and_then(|key| key.record.as_ref()?.leading_since).map(seconds);
             report.candidates_total = Some(keys.candidates_total);
         }
@@ -30,21 +44,17 @@ pub fn report(mut report: StatusReport, lock: &LockState, now: WallTime) -> Stat
                 line = ListState::Past;
             }
         }
+        LockState::MissingAfterFailover(_) => report.notes.push(AFTER_FAILOVER.to_owned()),
         LockState::Missing => {}
     }
     let queue: Vec<_> = lock.candidates().iter().map(RegisteredCandidate::of).collect();
     report.candidates = with_roles(&queue, leader.map(|leader| leader.identity.as_str()), line);
     (report.leader, report.deputy) = (leader.map(reported), leader.and_then(DeputyBody::stored));
-    if let Some(wait) = LockWait::of(lock, holder.as_ref(), now) {
-        report.add_wait(wait);
+    report.notes.extend(report.work.reason().filter(|_| evidence == LeaderEvidence::Unchecked).map(str::to_owned));
+    if let Some(wait) = wait {
+        report.add_wait(wait, lock_flags);
     }
     report
-}
-
-/// A Lease without `managedFields` has only its holder's time. Clocks differ, so that counts only after a whole lease.
-fn with_age(holder: LockHolder, now: WallTime) -> LockHolder {
-    let (None, Some(RenewalSign::RenewedAt(renewed))) = (holder.unrenewed_for, holder.renewal) else { return holder };
-    LockHolder { unrenewed_for: Some(now.since(renewed)).filter(|age| Some(*age) > holder.lease), ..holder }
 }
 
 fn reported(holder: &LockHolder) -> ReportedLeader {
@@ -69,30 +79,13 @@ fn note_on_record(holder: &LockHolder) -> Option<String> {
     holder.term.is_none().then(|| "the holder of the lock is another program, and has no term".into())
 }
 
-fn notes(key: &str, lock: &LockKey, holder_unknown: bool) -> Vec<String> {
-    let mut notes = Vec::new();
-    if lock.lease.is_none() {
-        notes.push(format!(
-            "the lock key has no lease, so it never expires and blocks every candidate; if its holder has ended, \
-             delete it: etcdctl del {}",
-            shell_word(key)
-        ));
-    }
-    if holder_unknown {
-        notes.push(
-            "the holder of the lock is not a registered candidate: it is another program, or has just left".into(),
-        );
-    }
-    notes
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
     use super::*;
     use crate::cli::status::report::{CandidateRole, ReportSource};
-    use crate::election::etcd::{CandidateKey, CandidateRecord};
+    use crate::election::etcd::{CandidateKey, CandidateRecord, LockKey};
     use crate::ids::{Epoch, Identity, LeaseId, Revision};
     use crate::stores::contract::ElectionSnapshot;
 
@@ -101,7 +94,7 @@ mod tests {
     fn report(keys: ElectionSnapshot) -> StatusReport {
         let empty =
             StatusReport::empty("default/web".into(), ReportSource::Etcd { lock_key: KEY.into(), revision: 20 });
-        super::report(empty, &LockState::Keys(keys), WallTime::from_unix_nanos(100_000_000_000))
+        super::report(empty, &LockState::Keys(keys), LockKind::etcd(1), "", WallTime::from_unix_nanos(100_000_000_000))
     }
 
     fn candidate(name: &str, lease: i64) -> CandidateKey {
@@ -154,11 +147,7 @@ mod tests {
     fn a_lock_without_a_lease_is_pointed_out_with_the_command_that_clears_it() {
         let report = report(snapshot(None));
         assert!(report.notes[0].ends_with("etcdctl del /bellwether/default/web"), "{:?}", report.notes);
-        assert_eq!(
-            report.leader.and_then(|leader| leader.epoch),
-            None,
-            "the epoch that another candidate registered is not the leader's"
-        );
+        assert_eq!((report.leader, report.work), (None, WorkStatus::of(LeaderEvidence::Nobody)));
     }
 
     #[test]

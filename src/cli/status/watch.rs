@@ -172,8 +172,8 @@ fn without_renewals(report: &StatusReport) -> StatusReport {
         job.renewed_at = None;
     }
     if let Some(wait) = &mut report.wait {
-        let sentences = wait.sentences();
-        report.notes.retain(|note| !sentences.contains(note));
+        let sentences = wait.sentences("");
+        report.notes.retain(|note| !sentences.iter().any(|it| note.starts_with(it)));
         (report.since, wait.remaining_s) = (None, None);
         if let WaitReason::SilentHolder(silence) = &mut wait.reason {
             (silence.silent_since, silence.silent_for_s) = (String::new(), 0);

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open, openat, renameat};
 use nix::sys::stat::Mode;
-use nix::unistd::{UnlinkatFlags, geteuid, unlinkat};
+use nix::unistd::{AccessFlags, UnlinkatFlags, access, geteuid, unlinkat};
 
 use super::StateDirError;
 
@@ -30,6 +30,17 @@ pub struct FileId {
     pub device: u64,
     /// The inode on it.
     pub inode: u64,
+}
+
+/// Finds out whether a sidecar could use or create this folder. It creates nothing.
+///
+/// # Errors
+/// When it could not.
+pub fn try_folder(path: &Path) -> Result<(), StateDirError> {
+    let written = if path.exists() { path } else { path.parent().unwrap_or(path) };
+    // Only a folder has the entry `.`.
+    let tried = access(&written.join("."), AccessFlags::W_OK | AccessFlags::X_OK);
+    tried.map_err(|errno| StateDirError::of_folder(path, &errno.into()))
 }
 
 /// A folder that is open.

@@ -54,6 +54,7 @@ mod writer;
 mod tests;
 
 use decision::{CurrentProcess, IgnoreReason, ResumeDecision};
+pub use folder::try_folder;
 use folder::{LockFile, OpenFolder, STATE_FILE};
 pub use ready_mark::ReadyMark;
 use record::{Damage, SavedTerm, StateOrigin};

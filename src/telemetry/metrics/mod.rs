@@ -22,12 +22,11 @@ use prometheus::{
 use strum::{VariantArray as _, VariantNames as _};
 
 use crate::election::etcd::{CallErrorKind, Operation};
-use crate::election::{ClaimResult, NotLeading, Notice, PublicState, Reason, RenewalFailure, View};
+use crate::election::{ClaimResult, NotLeading, Notice, PublicState, Reason, RenewalFailure, View, WorkStatus};
 use crate::named::Named as _;
 use crate::pod::KubernetesReport;
 use crate::time::ClockReading;
 use crate::timings::Timings;
-use crate::workers::Worker;
 use api_server::ApiServerMetrics;
 pub use api_server::ApiServerUse;
 use deputy::DeputyMetrics;
@@ -74,6 +73,7 @@ pub struct Metrics {
 struct ViewGauges {
     leading: IntGauge,
     without_worker: IntGauge,
+    blocked: IntGauge,
     pod_of_job: IntGauge,
     state: IntGaugeVec,
     not_leading: IntGaugeVec,
@@ -110,7 +110,7 @@ impl Metrics {
             )?,
             worker_failures: factory.counter(
                 "bellwether_worker_failures_total",
-                "How often an owner has reported that the leader's work failed, or the command has failed.",
+                "How often an owner has reported that the leader's work failed, or the command or the on-lead hook has failed.",
             )?,
             renewals: factory.counters(
                 "bellwether_renewals_total",
@@ -200,10 +200,13 @@ impl Metrics {
             }
             Notice::RenewalFailed(failure) => self.renewals.with_label_values(&[failure.as_str()]).inc(),
             Notice::ClaimAnswered(result) => self.claims.with_label_values(&[result.as_str()]).inc(),
-            Notice::CommandFailed => self.count_worker_failure(),
+            Notice::CommandFailed | Notice::HookFailed { .. } => self.count_worker_failure(),
             Notice::TookOver(took) => self.failover.observe(took.as_secs_f64()),
             Notice::TermEnded { how, .. } => self.terms.count_end(*how),
-            Notice::LeaderReplaced { time, is_successor: true, .. } => self.terms.observe_leaderless(*time),
+            Notice::LeaderReplaced { time, is_successor: true, .. } => {
+                self.terms.observe_leaderless(time.and_then(|it| it.max));
+            }
+            Notice::TermContinued { leaderless } => self.terms.observe_leaderless(Some(*leaderless)),
             Notice::EtcdFailed { operation, kind, .. } => {
                 self.etcd_errors.with_label_values(&[operation.as_str(), kind.as_str()]).inc();
             }
@@ -300,8 +303,10 @@ impl ViewGauges {
             without_worker: factory.gauge(
                 "bellwether_leader_without_worker",
                 "1 while this candidate leads and its last worker has failed, was cancelled or has vanished, or its \
-                 command keeps failing, else 0.",
+                 command or on-lead hook keeps failing, else 0.",
             )?,
+            blocked: factory
+                .gauge("bellwether_blocked", "1 while this candidate cannot lead until a person acts, else 0.")?,
             pod_of_job: factory.gauge("bellwether_pod_of_job", "1 if this candidate's pod is a Job's, else 0.")?,
             state: factory.gauges(
                 "bellwether_state",
@@ -335,7 +340,8 @@ impl ViewGauges {
         let leads = view.leads(now);
         let expired = view.lead.is_some() && !leads;
         self.leading.set(i64::from(leads));
-        self.without_worker.set(i64::from(leads && matches!(view.worker, Worker::Lost(_))));
+        self.without_worker.set(i64::from(leads && view.work() != WorkStatus::Running));
+        self.blocked.set(i64::from(view.ability.blocked().is_some()));
         self.pod_of_job.set(i64::from(view.is_of_job));
         self.master_status.with_label_values(&[&self.election]).set(if leads { 1.0 } else { 0.0 });
         let state = if expired { PublicState::Jeopardy } else { view.state };

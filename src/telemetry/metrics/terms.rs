@@ -1,10 +1,12 @@
 //! Metrics of how terms end.
 
+use std::time::Duration;
+
 use prometheus::{Histogram, IntCounterVec};
 use strum::VariantArray as _;
 
 use super::MetricFactory;
-use crate::election::{Leaderless, TermEnd};
+use crate::election::TermEnd;
 use crate::named::Named as _;
 
 /// From a switchover, over a deputy's release (3 s) and the default lease (15 s), to the long lease (5 min).
@@ -28,7 +30,7 @@ impl TermMetrics {
         }
         let leaderless = factory.histogram(
             "bellwether_leaderless_seconds",
-            "The upper bound of the time without a leader before this candidate acquired the lock.",
+            "The upper bound of the time without a leader before this candidate acquired the lock, or continued its term after jeopardy.",
             &LEADERLESS_BUCKETS,
         )?;
         Ok(Self { ends, leaderless })
@@ -38,8 +40,8 @@ impl TermMetrics {
         self.ends.with_label_values(&[how.as_str()]).inc();
     }
 
-    pub(super) fn observe_leaderless(&self, time: Option<Leaderless>) {
-        if let Some(max) = time.and_then(|time| time.max) {
+    pub(super) fn observe_leaderless(&self, max: Option<Duration>) {
+        if let Some(max) = max {
             self.leaderless.observe(max.as_secs_f64());
         }
     }

@@ -26,11 +26,20 @@ pub(super) fn preference_delayed(successor: &Identity, wait: Duration) {
     );
 }
 
+pub(super) fn hook_failed(pause: Duration) -> String {
+    format!(
+        "this replica has stepped down because its on-lead hook failed, and does not claim the lock for {}; see the hook's \
+         output",
+        HumanDuration(pause)
+    )
+}
+
 pub(super) fn worker_missing(loss: WorkerLoss, wait: Duration) {
     let what = match loss {
         WorkerLoss::Failed => "has failed",
         WorkerLoss::Cancelled => "was cancelled",
         WorkerLoss::Vanished => "has stopped asking",
+        WorkerLoss::HookFailing => "has not started, because the on-lead hook has failed",
         WorkerLoss::CommandFailing => {
             return warn!(
                 "the command keeps failing; see its output. This replica hands over to a ready standby if the \

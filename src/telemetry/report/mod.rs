@@ -157,6 +157,8 @@ impl Reporter {
             Notice::NotHandingOver { to, why } => handover::not_handing_over(to, why),
             Notice::PreferenceDelayed { successor, wait } => handover::preference_delayed(successor, *wait),
             Notice::WorkerMissing { loss, wait } => handover::worker_missing(*loss, *wait),
+            Notice::HookFailed { pause } => warn!("{}", handover::hook_failed(*pause)),
+            Notice::TermContinued { leaderless } => terms::continued(*leaderless),
             Notice::DrainCutShort(reason) => transition::drain_cut_short(*reason),
             Notice::CommandFailed => debug!("counting a failure of the command"),
             Notice::WorkerBack => info!("the leader's work runs again"),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tracing::{info, warn};
 
+use super::handover::hook_failed;
 use crate::election::{KnownLeader, Leaderless, Notice, TermEnd};
 use crate::input::{HumanDuration, printable};
 use crate::named::Named as _;
@@ -31,10 +32,21 @@ pub(super) fn replaced(former: &KnownLeader, how: TermEnd, time: Option<Leaderle
     }
 }
 
-/// The text of the Warning event for this notice, if it needs one. Only the successor and the deputy create the event, so
-/// that a thousand standbys do not repeat it. The deputy may be the only one that knows the cause.
+pub(super) fn continued(leaderless: Duration) {
+    warn!(
+        leaderless_max_ms = millis(leaderless),
+        "the same term continues, and nobody led for {}",
+        rounded(leaderless)
+    );
+}
+
+/// The text of the Warning event for this notice, if it needs one. Of a failover, only the successor and the deputy create
+/// one, so that a thousand standbys do not repeat it. The deputy may be the only one that knows the cause.
 #[must_use]
 pub fn warning_event(notice: &Notice) -> Option<String> {
+    if let Notice::HookFailed { pause } = notice {
+        return Some(hook_failed(*pause));
+    }
     let Notice::LeaderReplaced { former, how, time, is_successor, is_deputy } = notice else { return None };
     (how.is_unplanned() && (*is_successor || *is_deputy))
         .then(|| format!("{}; {}", end_sentence(former, *how), leaderless_sentence(*how, *time)))

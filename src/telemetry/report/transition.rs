@@ -141,8 +141,8 @@ fn why_given_up(reason: Reason) -> &'static str {
 const fn next_of_standby(from: PublicState, reason: Reason) -> &'static str {
     const STAYS_AWAY: &str = "for a while it claims the lock only if no other candidate does";
     match (from, reason) {
-        (_, Reason::Resigned | Reason::WorkFailed)
-        | (PublicState::Leading, Reason::LockDeleted | Reason::LockOverwritten) => STAYS_AWAY,
+        (_, Reason::WorkFailed) => "claims the lock again after a pause",
+        (_, Reason::Resigned) | (PublicState::Leading, Reason::LockDeleted | Reason::LockOverwritten) => STAYS_AWAY,
         (_, Reason::StoreReset | Reason::SeveralClusters | Reason::OtherLayout) => {
             "does not claim the lock until this is fixed"
         }

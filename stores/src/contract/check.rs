@@ -41,6 +41,7 @@ pub struct CheckRequest {
 #[expect(missing_docs, reason = "docs/check.md explains each name")]
 pub enum Topic {
     Settings,
+    Start,
     Dns,
     Connection,
     Tls,

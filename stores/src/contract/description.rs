@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use crate::election::{LockKind, RecordKind};
+use crate::input::shell_word;
 use crate::kubernetes::ApiServerAccess;
 use crate::lock_key::LockKeyName;
 
@@ -14,6 +15,14 @@ pub struct ElectionName {
     pub namespace: String,
     /// `--election`: a valid Kubernetes label value.
     pub name: String,
+}
+
+impl ElectionName {
+    /// The flags that name it, as words for a shell.
+    #[must_use]
+    pub fn flags(&self) -> String {
+        format!("--election {} --namespace {}", shell_word(&self.name), shell_word(&self.namespace))
+    }
 }
 
 impl fmt::Display for ElectionName {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::survey::{ElectionSnapshot, LockState};
-use crate::election::{NamedDeputy, Peer, SharedRecord};
+use crate::election::{FOREIGN_SILENCE_MAX, NamedDeputy, Peer, SharedRecord};
 use crate::ids::{Epoch, Identity, Revision};
 use crate::time::WallTime;
 use crate::timings::default_keepalive_interval;
@@ -56,7 +56,7 @@ impl LockState {
             Self::Record { record, holder_has_gone, unrenewed_for, server: _ } => {
                 LockHolder::of_record(record, *unrenewed_for, *holder_has_gone)
             }
-            Self::Missing => None,
+            Self::Missing | Self::MissingAfterFailover(_) => None,
         }
     }
 }
@@ -105,11 +105,15 @@ impl LockHolder {
     }
 
     /// The holder is silent after this time without a renewal, in which it has missed two. The interval of another
-    /// program is unknown, so that program has its whole lease.
+    /// program is unknown, so that program has its whole lease, up to some minutes.
     #[must_use]
     pub fn silent_after(&self) -> Option<Duration> {
         let (lease, interval) = self.lease.zip(self.renewal_interval())?;
-        Some(if self.term.is_some() { lease.min(interval.saturating_mul(2) + RENEWAL_DELAY) } else { lease })
+        Some(lease.min(if self.term.is_some() {
+            interval.saturating_mul(2) + RENEWAL_DELAY
+        } else {
+            FOREIGN_SILENCE_MAX
+        }))
     }
 
     /// Whether the holder has stopped renewing. A holder that is only partitioned from the store is silent too, and

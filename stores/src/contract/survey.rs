@@ -78,7 +78,7 @@ impl ElectionState {
     pub fn is_missing(&self) -> bool {
         let has_no_lock = match &self.lock {
             Ok(LockState::Keys(keys)) => keys.lock.is_none() && keys.candidates_total == 0 && keys.warnings.is_empty(),
-            Ok(LockState::Missing) => true,
+            Ok(LockState::Missing | LockState::MissingAfterFailover(_)) => true,
             Ok(LockState::Record { .. }) | Err(_) => false,
         };
         has_no_lock && !self.records.as_ref().is_ok_and(|records| !records.is_empty())
@@ -104,6 +104,8 @@ pub enum LockState {
     },
     /// There is no shared record.
     Missing,
+    /// The same on a server that was promoted, and so may have lost the record. Candidates wait for one lease.
+    MissingAfterFailover(Server),
 }
 
 impl LockState {
@@ -113,7 +115,7 @@ impl LockState {
         match self {
             Self::Keys(keys) => keys.candidates.iter().map(CandidateView::of_key).collect(),
             Self::Record { record, holder_has_gone, .. } => CandidateView::in_record(record, !holder_has_gone),
-            Self::Missing => Vec::new(),
+            Self::Missing | Self::MissingAfterFailover(_) => Vec::new(),
         }
     }
 

@@ -147,7 +147,11 @@ async fn try_access(cluster: &Cluster, key: &LockKeyName, request: &CheckRequest
     if request.part == Participation::Observer {
         return Some(());
     }
-    if let Body::Observed { vetoes, .. } = observed.body {
+    if let Body::Observed { vetoes, candidates, .. } = observed.body {
+        let without_lease = candidates.iter().filter(|it| it.lease.is_none());
+        for why in without_lease.filter_map(|it| key.job_in_queue(&key.candidate(&it.identity))) {
+            found.fail(Topic::Election, why);
+        }
         if let Some(marked) = vetoes.reset_in.filter(|marked| *marked >= request.epoch) {
             found.fail(Topic::Election, advice::reset_mark(marked));
         }

@@ -15,10 +15,15 @@ use super::search::{COMPARISON_TIMEOUT, Primary, Search};
 use super::session::Session;
 use super::statement::IS_DROPPED;
 use crate::contract::{CheckRequest, Findings, Topic};
+use crate::election::Participation;
 use crate::random::random;
 use crate::resolver::{Address, first_success};
 
 const URL: &str = "--postgres-url";
+/// The trial write is rolled back, so it cannot show that every commit would wait.
+const COMMITS_WAIT: &str =
+    "SELECT '' WHERE NOT pg_is_in_recovery() AND current_setting('synchronous_standby_names') <> ''
+  AND current_setting('synchronous_commit') NOT IN ('off', 'local') AND NOT EXISTS (SELECT FROM pg_stat_replication)";
 
 pub(super) async fn servers(database: &Arc<Database>, request: &CheckRequest) -> Findings {
     let tries = (0..database.settings.hosts.len()).map(|host| async move {
@@ -41,6 +46,11 @@ async fn try_host(database: &Arc<Database>, host: usize, request: &CheckRequest,
         Topic::Version,
         format!("PostgreSQL {}", session.pipeline.parameter("server_version").unwrap_or_default()),
     );
+    let commits_wait = within(limit, session.run(COMMITS_WAIT, &[], limit)).await.is_ok_and(|rows| !rows.is_empty());
+    if commits_wait && request.part == Participation::Candidate {
+        let fix = "start that server, or remove it from synchronous_standby_names";
+        found.fail(Topic::Write, format!("no synchronous replica server is connected, so nobody can lead; {fix}"));
+    }
     let ping = || async {
         let selected = within(limit, session.run("SELECT ''", &[], limit)).await;
         selected.map_err(|error| database.with_names(&error.message))

@@ -60,11 +60,13 @@ async fn survey(rows: &Rows, scope: SurveyScope, timeout: Duration) -> Result<Su
         }
         rows => rows?,
     };
-    let election = |rows: &[Row]| {
+    let missing =
+        || if server.of_new_record() == server { LockState::Missing } else { LockState::MissingAfterFailover(server) };
+    let election = |name: ElectionName, rows: &[Row]| {
         let lock_in = |row| read_record(row).map(|record| LockState::of(record, row.unrenewed_for(), server));
-        let lock = rows.iter().find(|row| row.job.is_empty()).map_or(Ok(LockState::Missing), lock_in);
+        let lock = rows.iter().find(|row| row.job.is_empty()).map_or_else(|| Ok(missing()), lock_in);
         ElectionState {
-            name: ElectionName { namespace: rows[0].namespace.clone(), name: rows[0].election.clone() },
+            name,
             kind: "postgres",
             place: database.settings.place(),
             lock: lock.map_err(|it| StoreError::Refused(it.message)),
@@ -72,8 +74,13 @@ async fn survey(rows: &Rows, scope: SurveyScope, timeout: Duration) -> Result<Su
         }
     };
     let elections = rows.chunk_by(|one, next| (&one.namespace, &one.election) == (&next.namespace, &next.election));
+    let name_of = |row: &Row| ElectionName { namespace: row.namespace.clone(), name: row.election.clone() };
+    let mut elections: Vec<_> = elections.map(|rows| election(name_of(&rows[0]), rows)).collect();
+    if scope == SurveyScope::Election && elections.is_empty() {
+        elections.push(election(database.election.clone(), &[]));
+    }
     let warnings = database.known().warnings.clone();
-    let mut survey = Survey { warnings, elections: elections.map(election).collect(), ..Survey::default() };
+    let mut survey = Survey { elections, warnings, ..Survey::default() };
     if rows.len() > ROWS_MAX {
         // The last election may have more rows.
         survey.elections.pop();

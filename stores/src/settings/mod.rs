@@ -12,6 +12,7 @@ use self::inherited::drop_lock_of_other_election;
 use crate::contract::{ElectionName, Store};
 use crate::input::{
     ConfigFault, Faults, Flag, Setting, StoreEnvironment, Takes, check_election, check_namespace, flags, redacted_path,
+    shell_word,
 };
 use crate::lease::KubeconfigFlags;
 use crate::store_settings::{StoreRequest, StoreSettings};
@@ -136,6 +137,14 @@ impl StoreFlags {
         all.insert(1, vec![&self.lock.lock]);
         all.push(vec![&self.cluster.kubeconfig]);
         all.concat()
+    }
+
+    /// The flags with which another command reaches the lock of this election, as words for a shell. Variables are left
+    /// out, because the same shell has them too.
+    pub fn of_lock(&self, election: &ElectionName) -> String {
+        let typed = self.of_stores().into_iter().filter(|flag| flag.is_typed());
+        let typed = typed.flat_map(|flag| flag.texts().map(move |text| format!(" {flag} {}", shell_word(text))));
+        std::iter::once(election.flags()).chain(typed).collect()
     }
 
     /// The flags that say where a store is.

@@ -140,13 +140,21 @@ async fn a_long_wait_for_a_silent_holder_is_a_warning_that_names_force_release()
 }
 
 #[tokio::test]
-async fn an_unhealthy_application_is_a_warning_only_while_nobody_leads() -> Result<()> {
+async fn an_application_that_fails_is_a_warning_only_while_no_work_is_done() -> Result<()> {
     let mut fixture = PodFixture::settled_with(&["web-0"]).await?;
     let target = format!("--app-health=tcp://{}", free_loopback_address()?);
     let arguments = ["--etcd-endpoints", &fixture.etcd.endpoint(), &target, "--app-health-start-grace=1s"];
     start(&mut fixture, "web-1", "test", &arguments, &[])?;
     start(&mut fixture, "alone", "alone", &arguments, &[])?;
+    start(&mut fixture, "hook", "hook", &[arguments[0], arguments[1], "--on-lead=false"], &[])?;
+    start(&mut fixture, "worker", "worker", &arguments[..2], &[])?;
+    let leader = fixture.sidecar("worker")?;
+    leader.wait_until_leading()?;
+    leader.request("GET", "/leader?owner=a", &[])?;
+    leader.request("DELETE", "/leader?owner=a&outcome=failed", &[])?;
     wait_for_warning(&fixture, "alone", &["nobody", "--app-health", "cannot connect"])?;
+    wait_for_warning(&fixture, "hook", &["on-lead hook failed"])?;
+    wait_for_warning(&fixture, "worker", &["nobody does the leader's work"])?;
     ensure!(warnings(&fixture, "web-1")?.is_empty());
     Ok(())
 }

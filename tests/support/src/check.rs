@@ -22,7 +22,7 @@ impl Checked {
     /// # Errors
     /// When it has another exit code.
     pub fn of(command: &mut Command, code: i32) -> Result<Self> {
-        let output = command.env("BELLWETHER_TIMEOUT", "1m").args(["-o", "json"]).output()?;
+        let output = command.env("BELLWETHER_TIMEOUT", "1m").env("BELLWETHER_OUTPUT", "json").output()?;
         let report: Value = serde_json::from_slice(&output.stdout).with_context(|| format!("{output:?}"))?;
         ensure!(output.status.code() == Some(code) && report["ok"] == (code == 0), "{}: {report:#}", output.status);
         Ok(Self(report))

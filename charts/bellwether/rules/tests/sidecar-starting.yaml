@@ -38,6 +38,21 @@ tests:
       - {expr: 'count by (pod) (ALERTS{alertname="BellwetherSidecarStarting",alertstate="firing"})', eval_time: 10m,
          exp_samples: [{labels: '{pod="web-1"}', value: 1}]}
 
+  - name: it fires for a blocked standby while another replica leads, and leaves the rest to BellwetherNoLeader
+    interval: 30s
+    input_series:
+      - series: bellwether_blocked{namespace="shop",election="web",pod="web-1"}
+        values: 1x30
+      - series: bellwether_leading{namespace="shop",election="web",pod="web-0"}
+        values: 1x30
+      - series: bellwether_blocked{namespace="shop",election="cron",pod="cron-0"}
+        values: 1x30
+      - series: bellwether_leading{namespace="shop",election="cron",pod="cron-0"}
+        values: 0x30
+    promql_expr_test:
+      - {expr: 'count by (pod) (ALERTS{alertname="BellwetherSidecarStarting",alertstate="firing"})', eval_time: 10m,
+         exp_samples: [{labels: '{pod="web-1"}', value: 1}]}
+
   - name: it is silent for a rolling update in which each pod starts for half a minute
     interval: 30s
     input_series:

@@ -3,10 +3,11 @@
 use std::mem::discriminant;
 
 use super::Candidate;
+use crate::election::diagnosis::Ability;
 use crate::election::lock::Lock;
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
-use crate::election::settings::{LockKind, Settings};
+use crate::election::settings::{LockKind, Participation, Settings};
 use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, View};
 use crate::ids::{Address, Identity};
 use crate::protections::Protection;
@@ -36,6 +37,7 @@ impl Candidate {
                 self.leadership.on_new_leader(now, &leader.identity, self.lock.out());
             }
         }
+        let not_leading = self.not_leading(now);
         let view = View {
             version: self.view.version,
             answer_version: self.view.answer_version,
@@ -52,7 +54,8 @@ impl Candidate {
             since,
             worker: self.leadership.worker(),
             contact: self.lock.contact(),
-            not_leading: self.not_leading(now),
+            ability: not_leading.clone().map_or(Ability::Able, |nearest| self.ability(now, nearest)),
+            not_leading,
             second_lock: self.second_lock().filter(|_| !Protection::HiddenSecondLock.is_off()),
             candidates: self.lock.candidates(),
             candidates_total: self.lock.candidates_total(),
@@ -100,6 +103,15 @@ impl Candidate {
         let of_pods = self.leadership.why_ineligible().filter(|why| matches!(why, NotLeading::OtherLock(_)));
         let is_unchecked = self.leadership.directive().is_lock_check_pending;
         of_store.or(of_pods).or(is_unchecked.then_some(NotLeading::Starting))
+    }
+
+    /// An observer is blocked only by what also forbids its jobs, because it needs no claim.
+    fn ability(&self, now: ClockReading, nearest: NotLeading) -> Ability {
+        if self.settings.part == Participation::Observer {
+            return Ability::of(self.second_lock().into_iter().chain([NotLeading::NeverLeads]));
+        }
+        let others = [self.lock.obstacle(), self.leadership.why_ineligible(), Some(self.lock.why_not_leading(now))];
+        Ability::of([nearest].into_iter().chain(others.into_iter().flatten()).chain(self.lock.hidden_faults()))
     }
 
     fn not_leading(&self, now: ClockReading) -> Option<NotLeading> {

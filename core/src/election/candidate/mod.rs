@@ -6,7 +6,7 @@ mod build_view;
 use std::sync::Arc;
 
 use super::contract::LockUpdate;
-use super::deputy::{Heartbeat, Standing};
+use super::deputy::{Activity, Heartbeat, Standing};
 use super::effect::Effect;
 use super::etcd::Inquiry;
 use super::event::Event;
@@ -17,7 +17,7 @@ use super::notice::Notice;
 use super::outbox::Outbox;
 use super::reason::Reason;
 use super::settings::{Memory, Settings};
-use super::view::{RecordWait, StoreContact, View};
+use super::view::{PublicState, RecordWait, StoreContact, View};
 use crate::random::Random;
 use crate::time::{ClockReading, Instant};
 
@@ -64,6 +64,7 @@ impl Candidate {
             Event::Stop => self.on_stop(now),
             Event::Resign { cooldown } => self.leadership.on_resign(now, cooldown, Reason::Resigned, out),
             Event::HandOver { request, to, cooldown } => self.leadership.on_hand_over(now, request, to, cooldown),
+            Event::HookSucceeded => self.leadership.on_hook_succeeded(),
             Event::WorkFailed { id } => self.leadership.on_work_failed(now, id, out),
             Event::WorkFinished { id } => self.leadership.on_work_finished(now, id, out),
             Event::WorkStopped { id } => self.leadership.on_work_stopped(id),
@@ -130,6 +131,12 @@ impl Candidate {
             Lock::Etcd(_) => None,
             Lock::Record(lock) => lock.wait(),
         }
+    }
+
+    /// Whether nothing acts on a term of this candidate any more, and it can lead again only by a new claim.
+    #[must_use]
+    pub fn is_idle(&self, now: ClockReading) -> bool {
+        self.view.state == PublicState::Standby && self.standing(now).activity == Activity::StandingBy
     }
 
     /// Every input ends with a turn. A turn decides by the current state and not by the last event, so a lost event

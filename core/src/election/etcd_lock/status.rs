@@ -4,10 +4,13 @@ use super::EtcdLock;
 use super::endpoints::Agreement;
 use super::own_key::Registration;
 use super::veto::Veto;
+use crate::election::etcd::CallErrorKind;
 use crate::election::not_leading::NotLeading;
-use crate::election::view::{KnownLeader, StoreContact};
+use crate::election::view::{EndpointHealth, KnownLeader, StoreContact};
 use crate::ids::Term;
 use crate::time::{ClockReading, Instant};
+
+const DENIED: &str = "etcd refuses the login or a request; check --etcd-user, its password and its permissions";
 
 impl EtcdLock {
     /// When the known leader is too old to be reported, if etcd still does not answer.
@@ -54,6 +57,20 @@ impl EtcdLock {
         }
     }
 
+    /// Everything in etcd that would keep this candidate from acquiring the lock.
+    pub(in crate::election) fn faults(&self) -> Vec<NotLeading> {
+        // Some versions of etcd show their alarms only to root.
+        let is_full = |health: &EndpointHealth| matches!(health, &EndpointHealth::Failing { operation, kind: CallErrorKind::NoSpace } if self.pending.is_pending(operation));
+        let has_no_space = self.alarms.no_space || self.endpoint_views().iter().any(|it| is_full(&it.health));
+        let faults = [
+            self.alarms.corrupt.then_some(NotLeading::EtcdCorrupt),
+            has_no_space.then_some(NotLeading::EtcdNoSpace),
+            self.is_denied().then(|| NotLeading::StoreRefuses(DENIED.into())),
+            self.observed_lock.lock().and_then(NotLeading::of_key),
+        ];
+        faults.into_iter().flatten().collect()
+    }
+
     /// Why a candidate that wants to lead does not.
     pub(in crate::election) fn why_not_leading(&self) -> NotLeading {
         if let Registration::Taken { .. } = self.own_key.state() {
@@ -68,8 +85,10 @@ impl EtcdLock {
         if self.link.is_starting() {
             return NotLeading::Starting;
         }
+        if let Some(why) = self.observed_lock.lock().and_then(NotLeading::of_key) {
+            return why;
+        }
         match self.observed_lock.lock() {
-            Some(lock) if lock.lease.is_none() => NotLeading::LockWithoutLease(lock.holder.clone()),
             Some(lock) if self.held_lease().is_some_and(|lease| lock.lease == Some(lease.id())) => {
                 NotLeading::Unconfirmed
             }

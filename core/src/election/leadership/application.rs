@@ -1,4 +1,5 @@
-//! Whether this candidate may lead at all. That depends on `--never-lead`, on the application's health, and on the pods.
+//! Whether this candidate may lead at all. That depends on `--never-lead`, on the application's health, on the pods, and
+//! on the hook.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +65,13 @@ impl Leadership {
     }
 
     pub(in crate::election) fn worker(&self) -> Worker {
-        if self.command.keeps_failing() { Worker::Lost(WorkerLoss::CommandFailing) } else { self.worker.worker() }
+        if self.command.keeps_failing() {
+            Worker::Lost(WorkerLoss::CommandFailing)
+        } else if self.hook.has_failed() && self.lead().is_some() {
+            Worker::Lost(WorkerLoss::HookFailing)
+        } else {
+            self.worker.worker()
+        }
     }
 
     /// Needs no cool-down: this candidate does not claim the lock before its application is healthy again.
@@ -102,7 +109,9 @@ impl Leadership {
             (_, AppStatus::Starting | AppStatus::NotStarted) => Some(NotLeading::AppStarting(cause())),
             _ if self.deletion != Deletion::None => Some(NotLeading::PodDeleted),
             (LockCheck::Pending, AppStatus::NotChecked | AppStatus::Healthy) => Some(NotLeading::Starting),
-            (LockCheck::Passed, AppStatus::NotChecked | AppStatus::Healthy) => None,
+            (LockCheck::Passed, AppStatus::NotChecked | AppStatus::Healthy) => {
+                self.hook.paused_until().map(|_| NotLeading::CoolingDown(Reason::WorkFailed))
+            }
         }
     }
 }

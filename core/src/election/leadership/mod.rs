@@ -5,6 +5,7 @@ mod application;
 mod command;
 mod drain;
 mod handover;
+mod hook;
 mod job_pod;
 mod pod;
 mod preference;
@@ -34,6 +35,7 @@ use crate::workers::Worker;
 use application::AppStatus;
 use command::CommandWatch;
 use handover::Handover;
+use hook::HookFailures;
 use job_pod::JobPod;
 pub use pod::SILENT_KUBELET_TIMEOUT;
 use pod::{Deletion, Service};
@@ -51,6 +53,8 @@ pub(super) struct Leadership {
     /// Always present while it leads. In any other state it may be outdated.
     right: Option<RightToLead>,
     jeopardy_episodes: u64,
+    /// When the right to lead ended, at the start of the last jeopardy.
+    jeopardy_since: Instant,
     /// Present after a resignation, or after another program removed this leader's lock.
     cool_down: Option<CoolDown>,
     /// Until when, at the latest, clients may rely on answers that it gave as leader. `None` when that is over.
@@ -74,6 +78,7 @@ pub(super) struct Leadership {
     work: WorkState,
     worker: WorkerWatch,
     command: CommandWatch,
+    hook: HookFailures,
     published: PublishedRole,
     handover: Handover,
     /// The check of a successor takes longer if the store is slow.
@@ -96,6 +101,7 @@ impl Leadership {
             state: CandidateState::Starting,
             right: None,
             jeopardy_episodes: 0,
+            jeopardy_since: Instant::from_nanos(0),
             cool_down: None,
             answers_valid_until: None,
             inherited_answers_until: None,
@@ -111,6 +117,7 @@ impl Leadership {
             work: WorkState::of(settings.works),
             worker: WorkerWatch::default(),
             command: CommandWatch::default(),
+            hook: HookFailures::default(),
             published: PublishedRole::default(),
             handover: Handover::None,
             response_time: ResponseTime::default(),
@@ -225,6 +232,7 @@ impl Leadership {
         self.right = Some(right);
         if matches!(self.state, CandidateState::Jeopardy { .. }) && !right.end().passed(now) {
             self.transition(Reason::Resumed, out, CandidateState::resume);
+            out.report(Notice::TermContinued { leaderless: now.boot.since(self.jeopardy_since) });
         }
     }
 
@@ -268,6 +276,8 @@ impl Leadership {
             return self.cut_drain_short(reason, out);
         }
         self.jeopardy_episodes += 1;
+        // A process that was frozen notices the end late.
+        self.jeopardy_since = right.end().boot().min(now.boot);
         self.transition(reason, out, CandidateState::enter_jeopardy);
     }
 
@@ -283,6 +293,7 @@ impl Leadership {
         self.resign_for_pods(now, out);
         self.worker.advance(now.boot, self.lead().map(|lead| lead.term), out);
         self.command.advance(now.boot, self.lead().is_some(), out);
+        self.hook.advance(now.boot);
         self.advance_handover(now, out);
         self.advance_standing_down(now);
         self.end_drain_if_done();
@@ -297,7 +308,7 @@ impl Leadership {
         let deadlines = [right_or_answers, cool_down, self.inherited_answers_until, self.standing_down_deadline()];
         let others =
             [self.handover_deadline(), self.deletion_deadline(), self.worker.deadline(), self.command.deadline()];
-        deadlines.into_iter().chain(others).flatten().min()
+        deadlines.into_iter().chain(others).flatten().chain(self.hook.paused_until()).min()
     }
 
     pub(super) const fn public_state(&self) -> PublicState {

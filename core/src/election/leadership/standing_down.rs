@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::state::{Awaited, CandidateState, Goal, StandDownStep, StandingDown};
 use super::{CoolDown, Leadership};
 use crate::election::effect::Effect;
+use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::reason::Reason;
 use crate::election::settings::AppHealthCheck;
@@ -144,6 +145,9 @@ impl Leadership {
                 let cool_down = CoolDown { until: now.boot.after(cooldown), reason };
                 self.cool_down = (!cooldown.is_zero()).then_some(cool_down);
                 self.transition(reason, out, CandidateState::rejoin);
+                if reason == Reason::WorkFailed {
+                    out.report(Notice::HookFailed { pause: self.hook.pause(now.boot) });
+                }
             }
         }
     }

@@ -104,6 +104,10 @@ impl Leadership {
         }
     }
 
+    pub(in crate::election) const fn on_hook_succeeded(&mut self) {
+        self.hook.on_success();
+    }
+
     pub(in crate::election) fn on_work_failed(&mut self, now: ClockReading, failed: OpId, out: &mut Outbox) {
         if self.is_working(failed) {
             self.on_resign(now, WORK_FAILED_COOLDOWN, Reason::WorkFailed, out);

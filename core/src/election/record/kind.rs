@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::shared::{RecordSpec, SharedRecord};
+use crate::protections::Protection;
 use crate::time::WallTime;
+use crate::timings::{LEASE_TTL_MIN, Timings};
 
 /// What a store does beyond reading, creating and replacing a record. A new store chooses one of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +23,20 @@ pub enum RecordKind {
 impl RecordKind {
     pub(in crate::election) const fn is_lease(self) -> bool {
         matches!(self, Self::Lease)
+    }
+
+    /// The timings with which a holder of this record leads, if it is configured with `own`. In a store that can lose
+    /// writes, that is for the shortest lease that the record has named lately (`record_lock/lease_change.rs`).
+    ///
+    /// # Errors
+    /// That lease, if the work could not be stopped within it.
+    pub fn timings_in_force(self, record: &SharedRecord, own: Timings) -> Result<Timings, Duration> {
+        let named = record.duration().into_iter().chain(record.note.lease_change.map(|change| change.shortest));
+        let applies = self == Self::Replicated && !Protection::NoShortestLease.is_off();
+        match named.filter(is_of_a_sidecar).min().filter(|shortest| applies && *shortest < own.lease_ttl()) {
+            Some(shortest) => own.shortened_to(shortest).ok_or(shortest),
+            None => Ok(own),
+        }
     }
 
     /// The smallest difference between the times of two writes. client-go compares the times of renewals in whole
@@ -57,4 +73,9 @@ impl RecordKind {
     pub(in crate::election) const fn unclaimed_timeout(self) -> Duration {
         Duration::from_secs(if self.is_lease() { 1 } else { 2 })
     }
+}
+
+/// No candidate could lead for a shorter lease, so an edit to one would stop the election.
+pub fn is_of_a_sidecar(lease: &Duration) -> bool {
+    *lease >= LEASE_TTL_MIN
 }

@@ -8,7 +8,8 @@ pub use calls::{
     RecordAnswer, RecordCall, RecordCreation, RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordRequest,
     RecordWrite,
 };
-pub use kind::RecordKind;
+pub use kind::{RecordKind, is_of_a_sidecar};
 pub use shared::{
-    Holder, LeaseChange, NotedStandby, NotedSuccessor, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, SharedRecord,
+    FOREIGN_SILENCE_MAX, Holder, LeaseChange, NotedStandby, NotedSuccessor, NotedTerm, RecordNote, RecordSpec,
+    STANDBYS_MAX, SharedRecord,
 };

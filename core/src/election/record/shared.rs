@@ -223,6 +223,9 @@ impl NotedStandby {
 /// The longest list of standbys. If the first one has died, there is still a next one. And a thousand standbys cost the
 /// store no more than three.
 pub const STANDBYS_MAX: usize = 3;
+/// The renewal interval of another program is unknown, but known ones renew at least once a minute. After this time without
+/// a renewal, such a holder does not count as a leader, although its lock stays held.
+pub const FOREIGN_SILENCE_MAX: Duration = Duration::from_mins(3);
 
 impl SharedRecord {
     /// Who holds the lock. If somebody has only emptied the holder, that is still the leader of the term: it may not know

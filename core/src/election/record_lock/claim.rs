@@ -138,12 +138,7 @@ impl RecordLock {
     /// Whether this candidate claims the lock when it is free.
     pub(super) fn wants_to_claim(&self) -> bool {
         let contends = matches!(self.link.directive.task, LockTask::Contend { .. });
-        self.link.is_standing_by()
-            && contends
-            && !self.link.directive.work_is_running
-            && !self.history.is_barred()
-            && !self.is_coordinated()
-            && self.too_short_lease().is_none()
+        self.link.is_standing_by() && contends && !self.link.directive.work_is_running && self.obstacle().is_none()
     }
 
     /// When to claim the lock, if the record does not change until then.

@@ -28,7 +28,7 @@ impl RecordLock {
             self.out.report(Notice::RenewalsTooLate);
             return self.give_up(now);
         }
-        let Ok(timings) = self.timings_for(&record) else { return self.give_up(now) };
+        let Ok(timings) = self.kind.timings_in_force(&record, self.settings.timings) else { return self.give_up(now) };
         self.report_lease_change(write_kind, timings, &record);
         // More frequent renewals would move `renewTime` into the future.
         let interval_min = self.kind.timestamp_step().min(timings.keepalive_interval());

@@ -8,10 +8,9 @@ use std::time::Duration;
 use super::RecordLock;
 use super::parts::WriteKind;
 use crate::election::notice::Notice;
-use crate::election::record::{LeaseChange, RecordKind, SharedRecord};
-use crate::protections::Protection;
+use crate::election::record::{LeaseChange, RecordKind, SharedRecord, is_of_a_sidecar};
 use crate::time::ClockReading;
-use crate::timings::{LEASE_TTL_MIN, Timings};
+use crate::timings::Timings;
 
 /// How long a change is remembered. A replica server that is further behind must not be promoted.
 const REMEMBERED_FOR: Duration = Duration::from_hours(1);
@@ -40,20 +39,6 @@ impl RecordLock {
         })
     }
 
-    /// The timings with which the holder of this record leads.
-    ///
-    /// # Errors
-    /// The shortest lease, if the work could not be stopped within it.
-    pub(super) fn timings_for(&self, record: &SharedRecord) -> Result<Timings, Duration> {
-        let own = self.settings.timings;
-        let named = record.duration().into_iter().chain(record.note.lease_change.map(|change| change.shortest));
-        let applies = self.kind == RecordKind::Replicated && !Protection::NoShortestLease.is_off();
-        match named.filter(is_of_a_sidecar).min().filter(|shortest| applies && *shortest < own.lease_ttl()) {
-            Some(shortest) => own.shortened_to(shortest).ok_or(shortest),
-            None => Ok(own),
-        }
-    }
-
     /// Until the change is forgotten, a slow restart of the server stops the leader, and then costs the longest lease.
     pub(super) fn report_lease_change(&mut self, write_kind: WriteKind, timings: Timings, record: &SharedRecord) {
         let is_new = write_kind != WriteKind::Renew || timings != self.hold.timings();
@@ -66,14 +51,4 @@ impl RecordLock {
             self.out.report(Notice::LeaseNotLoweredYet { lease: longest, remaining });
         }
     }
-
-    /// The lease for which this candidate would have to lead, if that is too short for it.
-    pub(super) fn too_short_lease(&self) -> Option<Duration> {
-        self.timings_for(self.observed.record()?).err()
-    }
-}
-
-/// No candidate could lead for a shorter lease, so an edit to one would stop the election.
-fn is_of_a_sidecar(lease: &Duration) -> bool {
-    *lease >= LEASE_TTL_MIN
 }

@@ -85,7 +85,10 @@ impl RecordLock {
     fn endangers_renewal(&self) -> bool {
         let Some(record) = self.observed.record() else { return false };
         // After a raise of the lease, the leader keeps to the former one for a while.
-        let own = self.timings_for(record).map_or(self.lease_ttl(), |timings| timings.lease_ttl());
+        let own = self
+            .kind
+            .timings_in_force(record, self.settings.timings)
+            .map_or(self.lease_ttl(), |timings| timings.lease_ttl());
         let lease = record.spec.duration.map_or(own, |written| written.min(own));
         if self.entry.follows_holder() {
             !self.kind.is_lease() && !self.response_time.fits(ROUND_TRIPS_FOR_ONE_CONFLICT, lease)

@@ -2,7 +2,7 @@
 
 use super::RecordLock;
 use crate::election::not_leading::NotLeading;
-use crate::election::record::SharedRecord;
+use crate::election::record::{FOREIGN_SILENCE_MAX, SharedRecord};
 use crate::election::view::{CandidateView, KnownLeader, RecordWait, StoreContact};
 use crate::ids::{Address, Revision, Term};
 use crate::time::{ClockReading, Instant};
@@ -11,13 +11,14 @@ impl RecordLock {
     /// When the leader becomes unknown, unless the record changes.
     pub(in crate::election) fn leader_expires_at(&self) -> Option<Instant> {
         self.observed.holder()?;
-        self.observed.free_from()
+        let (free_from, is_sidecar) = (self.observed.free_from()?, self.observed.record()?.term().is_some());
+        Some(if is_sidecar { free_from } else { free_from.min(self.observed.since().after(FOREIGN_SILENCE_MAX)) })
     }
 
     /// The leader, if it is another candidate. An old record may name an earlier one.
     pub(in crate::election) fn other_leader(&self, now: ClockReading) -> Option<KnownLeader> {
         let record = self.observed.record().filter(|_| !self.observed.is_old())?;
-        if record.holder() == Some(&self.me) || now.boot >= self.observed.free_from()? {
+        if record.holder() == Some(&self.me) || now.boot >= self.leader_expires_at()? {
             return None;
         }
         self.leader_of(record)
@@ -47,16 +48,9 @@ impl RecordLock {
     /// Why no candidate can lead with this record, or why this one must not with this store.
     pub(in crate::election) fn obstacle(&self) -> Option<NotLeading> {
         if self.history.is_barred() {
-            Some(NotLeading::StoreReset)
-        } else if self.is_coordinated() {
-            Some(NotLeading::Coordinated)
-        } else {
-            self.too_short_lease().map(|from| NotLeading::LeaseRaised { from })
+            return Some(NotLeading::StoreReset);
         }
-    }
-
-    pub(super) fn is_coordinated(&self) -> bool {
-        self.observed.record().is_some_and(|record| record.spec.is_coordinated)
+        NotLeading::of_record(self.observed.record()?, self.kind, self.settings.timings)
     }
 
     /// Why a candidate that wants to lead does not.
@@ -96,7 +90,8 @@ impl RecordLock {
             // Somebody else has written the name of this process.
             return Some(NotLeading::IdentityTaken);
         }
-        self.wait_after_deletion(now)
+        let silent = self.observed.holder().filter(|_| Some(now.boot) < self.observed.free_from());
+        self.wait_after_deletion(now).or_else(|| Some(NotLeading::SilentHolder(silent?.identity())))
     }
 
     fn wait_after_deletion(&self, now: ClockReading) -> Option<NotLeading> {

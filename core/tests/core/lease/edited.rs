@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Holder, NotLeading, NotedTerm, Reason, RecordSpec, Settings};
+use bellwether_core::election::{
+    Event, FOREIGN_SILENCE_MAX, Holder, NotLeading, NotedTerm, Reason, RecordSpec, Settings,
+};
 use bellwether_core::time::WallTime;
 use bellwether_core::timings::{Timings, TimingsRequest};
 
@@ -38,6 +40,19 @@ fn an_emptied_holder_is_waited_for_also_by_a_new_process() {
 #[test]
 fn a_candidate_does_not_hold_the_lock_because_somebody_has_written_its_name() {
     assert_waits_for_a_lease(&mut next_after(|spec, me| spec.holder = Some(me)));
+}
+
+#[test]
+fn another_program_that_does_not_renew_keeps_its_lease_but_is_no_leader() {
+    let mut stage = next_after(|spec, _| {
+        (spec.holder, spec.duration) = (Some(Holder::new("maintenance")), Some(FOREIGN_SILENCE_MAX * 2));
+    });
+    stage.live(FOREIGN_SILENCE_MAX - MILLI);
+    assert!(stage.view().leader.is_some());
+    stage.live(FOREIGN_SILENCE_MAX - T);
+    assert!(matches!((&stage.view().leader, &stage.view().not_leading), (None, Some(NotLeading::SilentHolder(_)))));
+    stage.live(T * 2);
+    assert!(stage.leads());
 }
 
 #[test]

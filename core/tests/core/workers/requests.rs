@@ -144,3 +144,15 @@ fn an_owner_that_stops_waiting_soon_or_in_order_is_not_missed() {
     replica.workers.on_waiter_left(replica.now());
     assert_eq!(replica.pass(9000), Unknown);
 }
+
+#[test]
+fn only_the_exit_of_the_last_owner_that_has_returned_makes_the_worker_unknown() {
+    for (loss, exits, worker) in [(None, "a", Unknown), (None, "b", Returned), (Some(Failed), "a", Lost(Failed))] {
+        let mut replica = Replica::default();
+        replica.work("a", 40);
+        replica.give_back("a", loss);
+        replica.pass(9000);
+        replica.workers.on_exit(&owner(exits), replica.now());
+        assert_eq!(replica.pass(9000), worker);
+    }
+}

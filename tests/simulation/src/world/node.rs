@@ -423,6 +423,7 @@ impl NodeProcess {
             }
             Event::Stop
             | Event::AppHealthCause(_)
+            | Event::HookSucceeded
             | Event::Finding(_)
             | Event::ClientsGone
             | Event::PodCondition(_)

@@ -1,0 +1,152 @@
+//! The two questions that an operator has: can this replica lead, and is the election's work being done?
+//!
+//! `check`, `status`, the rollout gate, the Warning events and the metrics take their answers from here. Each adds only
+//! its delay and its words, so that none of them says "fine" where another does not. The election never acts on this.
+
+use strum::IntoStaticStr;
+
+use super::not_leading::NotLeading;
+use crate::workers::{Worker, WorkerLoss};
+
+/// Whether a replica can lead.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Ability {
+    /// It leads, or would if the lock were free.
+    Able,
+    /// It cannot lead now, but this can end without a person.
+    Waits(NotLeading),
+    /// It is not meant to lead, which is no fault.
+    NotMeant(NotLeading),
+    /// It cannot lead until a person acts. The reason's sentence has the fix.
+    Blocked(NotLeading),
+}
+
+impl Ability {
+    /// Judges all reasons that hold. The worst decides, and among equally bad ones the first.
+    #[must_use]
+    pub fn of(reasons: impl IntoIterator<Item = NotLeading>) -> Self {
+        let worse = |worst: Self, next: Self| if next.severity() > worst.severity() { next } else { worst };
+        reasons.into_iter().map(Self::of_one).fold(Self::Able, worse)
+    }
+
+    fn of_one(why: NotLeading) -> Self {
+        match why {
+            NotLeading::LockHeld(_) | NotLeading::LockFree => Self::Able,
+            NotLeading::Starting
+            | NotLeading::Unconfirmed
+            | NotLeading::SilentHolder(_)
+            | NotLeading::Jeopardy
+            | NotLeading::StandingDown
+            | NotLeading::WorkStopping
+            | NotLeading::CoolingDown(_)
+            | NotLeading::AppStarting(_)
+            | NotLeading::AppUnhealthy(_)
+            | NotLeading::EtcdUnreachable
+            | NotLeading::ApiServerUnreachable
+            | NotLeading::StoreUnreachable(_)
+            | NotLeading::KeyDeleted { .. }
+            | NotLeading::LeaseDeleted { .. }
+            | NotLeading::RecordDeleted { .. }
+            | NotLeading::ServerChanged { .. }
+            // These two are normal for a while: after a crash of a pod with this name, and in a rollout to another lock.
+            | NotLeading::IdentityTaken
+            | NotLeading::OtherLock(_) => Self::Waits(why),
+            NotLeading::NeverLeads | NotLeading::PodDeleted => Self::NotMeant(why),
+            NotLeading::LockWithoutLease(_)
+            | NotLeading::StoreReset
+            | NotLeading::SeveralClusters
+            | NotLeading::OtherLayout
+            | NotLeading::UnsupportedServer(_)
+            | NotLeading::EtcdCorrupt
+            | NotLeading::EtcdNoSpace
+            | NotLeading::ApiServerRefuses(_)
+            | NotLeading::StoreRefuses(_)
+            | NotLeading::Coordinated
+            | NotLeading::LeaseRaised { .. } => Self::Blocked(why),
+        }
+    }
+
+    const fn severity(&self) -> u8 {
+        match self {
+            Self::Able => 0,
+            Self::Waits(_) => 1,
+            Self::NotMeant(_) => 2,
+            Self::Blocked(_) => 3,
+        }
+    }
+
+    /// The reason, if a person must act.
+    #[must_use]
+    pub const fn blocked(&self) -> Option<&NotLeading> {
+        if let Self::Blocked(why) = self { Some(why) } else { None }
+    }
+}
+
+/// What a source knows about the leader. A source is a sidecar, or a read of the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaderEvidence {
+    /// The source itself leads, so it also knows its worker.
+    Itself(Worker),
+    /// The source stands down, and its work may still be finishing.
+    Draining,
+    /// A read of the store has shown that the holder renews its lock.
+    Renewing,
+    /// The lock names a holder, but nothing shows that it is alive.
+    Unchecked,
+    /// The holder has stopped renewing.
+    Silent,
+    /// The lock is free, or nobody leads with it.
+    Nobody,
+    /// The source cannot read the lock, or the other replicas may use another one.
+    Unseen,
+}
+
+/// Whether the election's work is being done. The text is the reason, for people.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub enum WorkStatus {
+    /// It is not.
+    Stopped(&'static str),
+    /// The source cannot tell.
+    Unknown(&'static str),
+    /// A leader is alive, and the source knows of no fault in its work.
+    Running,
+}
+
+impl WorkStatus {
+    /// Judges what a source knows.
+    #[must_use]
+    pub const fn of(leader: LeaderEvidence) -> Self {
+        match leader {
+            // Most applications name no owner. A worker that has returned may be a loop that sleeps between its runs.
+            LeaderEvidence::Itself(Worker::Unknown | Worker::Present | Worker::Returned) | LeaderEvidence::Renewing => {
+                Self::Running
+            }
+            LeaderEvidence::Itself(Worker::Lost(loss)) => Self::Stopped(match loss {
+                WorkerLoss::Failed | WorkerLoss::Cancelled | WorkerLoss::Vanished => {
+                    "nobody does the leader's work: the last worker has ended; see the application's log"
+                }
+                WorkerLoss::CommandFailing => {
+                    "nobody does the leader's work: the command keeps failing; see its output"
+                }
+                WorkerLoss::HookFailing => {
+                    "nobody does the leader's work: the on-lead hook has failed, and is being tried again; see its output"
+                }
+            }),
+            LeaderEvidence::Silent => Self::Stopped("the holder of the lock has stopped renewing it"),
+            LeaderEvidence::Nobody => Self::Stopped("nobody leads"),
+            LeaderEvidence::Draining => Self::Unknown("the leader is standing down"),
+            LeaderEvidence::Unchecked => Self::Unknown("it is not known whether the holder of the lock is alive"),
+            LeaderEvidence::Unseen => Self::Unknown("it is not known who leads"),
+        }
+    }
+
+    /// `None` while the work is being done.
+    #[must_use]
+    pub const fn reason(self) -> Option<&'static str> {
+        match self {
+            Self::Stopped(why) | Self::Unknown(why) => Some(why),
+            Self::Running => None,
+        }
+    }
+}

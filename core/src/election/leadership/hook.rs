@@ -1,0 +1,43 @@
+//! A replica whose `--on-lead` hook has failed does not claim the lock for a pause. Otherwise a hook that fails on every
+//! replica would begin a new term each second, for ever.
+
+use std::time::Duration;
+
+use crate::backoff::Backoff;
+use crate::time::Instant;
+
+/// A hook that has failed by chance is tried again soon. Once a lasting cause is fixed, it runs within half a minute.
+const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+
+/// The failures of the hook since its last success.
+#[derive(Clone, Debug, Default)]
+pub(super) struct HookFailures {
+    /// Present after a failure.
+    pauses: Option<Backoff>,
+    paused_until: Option<Instant>,
+}
+
+impl HookFailures {
+    /// Begins the next pause, and returns its length.
+    pub(super) fn pause(&mut self, now: Instant) -> Duration {
+        let pause = self.pauses.get_or_insert(PAUSES).next_wait();
+        self.paused_until = Some(now.after(pause));
+        pause
+    }
+
+    pub(super) const fn on_success(&mut self) {
+        self.pauses = None;
+    }
+
+    pub(super) fn advance(&mut self, now: Instant) {
+        self.paused_until.take_if(|until| now >= *until);
+    }
+
+    pub(super) const fn paused_until(&self) -> Option<Instant> {
+        self.paused_until
+    }
+
+    pub(super) const fn has_failed(&self) -> bool {
+        self.pauses.is_some()
+    }
+}

@@ -1,0 +1,50 @@
+//! Whether a replica can lead, and whether the work is being done.
+
+use bellwether_core::election::{
+    Ability, AppHealth, AppHealthCheck, Event, LeaderEvidence, NotLeading, Participation, Settings, WorkStatus,
+};
+use bellwether_core::ids::Identity;
+use bellwether_core::workers::{Worker, WorkerLoss};
+use strum::VariantArray as _;
+
+use crate::scene::{CandidateTest, T};
+
+fn beside_a_key_without_a_lease(settings: Settings) -> CandidateTest {
+    let mut scene = CandidateTest::of(settings);
+    scene.etcd.overwrite_lock("operator", None);
+    scene.event(Event::AppHealth(AppHealth::Unhealthy));
+    scene.live(T);
+    scene
+}
+
+#[test]
+fn a_reason_that_needs_a_person_is_not_hidden_by_one_that_passes() {
+    let scene =
+        beside_a_key_without_a_lease(Settings { application: AppHealthCheck::Checked, ..crate::work::settings() });
+    assert_eq!(scene.view().not_leading, Some(NotLeading::AppUnhealthy(None)));
+    assert_eq!(scene.view().ability, Ability::Blocked(NotLeading::LockWithoutLease(Identity::new("operator"))));
+    assert_eq!(scene.view().work(), WorkStatus::of(LeaderEvidence::Nobody));
+}
+
+#[test]
+fn an_observer_is_not_blocked_by_what_only_forbids_a_claim() {
+    let scene = beside_a_key_without_a_lease(Settings { part: Participation::Observer, ..crate::work::settings() });
+    assert_eq!(scene.view().ability, Ability::NotMeant(NotLeading::NeverLeads));
+}
+
+#[test]
+fn a_leader_and_its_heir_are_able() {
+    for scene in [CandidateTest::new().leader(), CandidateTest::new().heir()] {
+        assert_eq!(scene.view().ability, Ability::Able);
+        assert!(!matches!(scene.view().work(), WorkStatus::Stopped(_)));
+    }
+}
+
+#[test]
+fn every_loss_of_a_worker_stops_the_work_also_when_it_is_read_by_its_name() {
+    let names = WorkerLoss::VARIANTS.iter().map(|loss| Worker::Lost(*loss).name());
+    for name in names.chain([Some("of_a_later_version")]) {
+        let work = WorkStatus::of(LeaderEvidence::Itself(Worker::named(name)));
+        assert!(matches!(work, WorkStatus::Stopped(_)), "{name:?}");
+    }
+}

@@ -1,0 +1,60 @@
+//! Asks the running sidecar of this replica. Only it knows whether its work fails, or what it has seen of the store before.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use hyper::Method;
+use serde::Deserialize;
+
+use crate::api::HttpListen;
+use crate::cli::ask::ask;
+use crate::election::{LeaderEvidence, WorkStatus};
+use crate::health::HostPort;
+use crate::settings::ApiAddress;
+use crate::sidecar::Config;
+use crate::stores::contract::{Findings, Topic, Verdict};
+use crate::workers::Worker;
+
+/// A sidecar responds from memory. Another program on its address may never respond.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The fields of `/status` that are used here.
+#[derive(Deserialize)]
+pub(super) struct OwnSidecar {
+    election: String,
+    identity: String,
+    leading: bool,
+    worker: Option<String>,
+    blocked: Option<String>,
+}
+
+impl OwnSidecar {
+    /// `None`: no sidecar with this election and identity responds at the first address of `--http`.
+    pub(super) async fn find(config: &Config) -> Option<Self> {
+        let address = match config.http.listen.first()? {
+            HttpListen::Tcp(address) | HttpListen::TcpIfAvailable(address) => local(*address),
+            HttpListen::Unix(path) => ApiAddress::Unix(path.clone()),
+        };
+        // Nothing acts on this response, so a release need not wait for it.
+        let response = ask(&address, Method::GET, "/status?valid_for=0s", TIMEOUT).await.ok()?;
+        let (found, me): (Self, _) = (serde_json::from_str(&response.body).ok()?, &config.election);
+        (found.election == me.lock().election.to_string() && found.identity == me.identity.as_str()).then_some(found)
+    }
+
+    /// Unless the checked flags are `its_own`, they may be the fix for its fault.
+    pub(super) fn report(&self, its_own: bool, found: &mut Findings) {
+        if let Some(why) = self.blocked.as_ref().filter(|_| !found.has_failed()) {
+            let verdict = if its_own { Verdict::Failed } else { Verdict::Warning };
+            found.add(verdict, Topic::Election, format!("the running sidecar cannot lead: {why}"));
+        }
+        let own_work = WorkStatus::of(LeaderEvidence::Itself(Worker::named(self.worker.as_deref())));
+        if let Some(why) = own_work.reason().filter(|_| self.leading) {
+            found.warn(Topic::Election, why);
+        }
+    }
+}
+
+fn local(address: SocketAddr) -> ApiAddress {
+    let ip = if address.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { address.ip() };
+    ApiAddress::Tcp(HostPort { host: ip.to_string(), port: address.port() })
+}
