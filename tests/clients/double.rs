@@ -40,7 +40,7 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         InEtcd | OldSidecar | OldPackage | LatestSidecar | LatestPackage | NoSidecar | OtherElection | Flag(..)
         | UnixSocket(_) | ProxyVariables | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_)
         | TWO_SHARDS | FOUR_SHARDS | HeedOnce(_) | NotLogged(..) | Advised(_) | OutlastsAnAnswer(_) | MemberIs(..)
-        | Failing(_) | IsShownAsHolder(_) => return Mapping::Impossible,
+        | Failing(_) | IsShownAsHolder(_) | ExitHooks | EndAndStay(_) => return Mapping::Impossible,
         Options(text) if text.contains("timezone") => return Mapping::Impossible,
 
         // A sidecar that stops lets locks and jobs go on.

@@ -50,9 +50,12 @@ impl Runner {
         }
     }
 
-    /// The JVM library has no named locks, shards or Unix sockets, and is in no release.
+    /// The JVM library has no named locks, shards or Unix sockets, and is in no release. Go runs nothing at an exit.
     pub fn plays(self, kind: Kind, steps: &[Step]) -> bool {
         let is_missing = |step: &Step| matches!(step, Step::UnixSocket(true) | Step::OldPackage | Step::LatestPackage);
+        if self == Self::Go {
+            return !steps.contains(&Step::ExitHooks);
+        }
         self != Self::Java || matches!(kind, Kind::Leadership | Kind::Once) && !steps.iter().any(is_missing)
     }
 

@@ -76,6 +76,8 @@ pub enum Step {
     NewSidecar,
     /// The same for the package, or for its actor.
     NewPackage,
+    /// The row needs a language in which a library can notice the exit of its process.
+    ExitHooks,
     /// The worker uses its package's double, and there is no sidecar.
     Double,
     /// Nothing listens at the worker's address.
@@ -122,6 +124,8 @@ pub enum Step {
     HeedOnce(Worker),
     /// Its call is cancelled.
     Cancel(Worker),
+    /// Its work returns, and its process goes on until [`Quit`](Self::Quit).
+    EndAndStay(Worker),
     /// It gets SIGTERM, and its handler exits with 0.
     Quit(Worker),
 

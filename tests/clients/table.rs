@@ -73,14 +73,16 @@ scenarios! {
         Lock, Long: [Works(RivalB), Options(r#"{"wait_ms": 0}"#), Raises(A, "busy", "")];
         Once, Long: [Works(RivalB), Skips(A)];
     }
-    another_replica_takes_over_unless_the_leaders_work_has_returned {
+    another_replica_takes_over_unless_the_leaders_work_may_begin_again {
         Leadership, Long: [NewPackage, NewSidecar, Works(A), Waits(B), Fail(A), Raises(A, "work", FAILED),
             Logged(A, FAILED), Works(B)];
         Leadership, Long: [NewPackage, NewSidecar, Works(A), Waits(B), Cancel(A), Told(A), Cancelled(A), Works(B)];
         Leadership, Short: [NewPackage, NewSidecar, Works(A), Waits(RivalB), Quit(A), Works(RivalB)];
         // The sidecar waits for 5 s before it hands over.
-        Leadership, Long: [Works(A), Waits(RivalB), End(A), Returns(A), KeepsWaiting(RivalB), KeepsWaiting(RivalB),
-            Works(RivalA)];
+        Leadership, Long: [NewPackage, NewSidecar, ExitHooks, Works(A), Waits(RivalB), EndAndStay(A),
+            KeepsWaiting(RivalB), KeepsWaiting(RivalB), Quit(A), Works(RivalB)];
+        Leadership, Long: [NewPackage, NewSidecar, ExitHooks, Works(A), Waits(RivalB), End(A), Returns(A), Works(RivalB)];
+        Leadership, Long: [NewPackage, LatestSidecar, ExitHooks, Works(A), End(A), Returns(A), WarnedOnce(A, "exited")];
     }
     a_job_that_is_stopped_is_no_success {
         Once, Short: [NewPackage, Works(A), Quit(A), JobIs("lost", None)];

@@ -165,7 +165,7 @@ impl Trial {
     fn step(&mut self, step: Step) -> Result<()> {
         match step {
             // `play` has started etcd, and has chosen the rows.
-            Step::InEtcd | Step::NewSidecar | Step::NewPackage => {}
+            Step::InEtcd | Step::ExitHooks | Step::NewSidecar | Step::NewPackage => {}
             Step::OldPackage => self.tree = released::oldest_folder().context(released::MISSING)?,
             Step::LatestPackage => self.tree = released::folder().context(released::MISSING)?,
             Step::Double => self.options["double"] = json!("grants"),
@@ -198,6 +198,7 @@ impl Trial {
             Step::Freeze(worker) => self.actor(worker)?.program.signal(Signal::SIGSTOP)?,
             Step::Thaw(worker) => self.actor(worker)?.program.signal(Signal::SIGCONT)?,
             Step::End(worker) => self.actor(worker)?.order("end"),
+            Step::EndAndStay(worker) => self.end_and_stay(worker)?,
             Step::Fail(worker) => self.actor(worker)?.order("fail"),
             Step::IgnoreSignal(worker) => self.ignore_signal(worker)?,
             Step::HeedSignal(worker) => self.actor(worker)?.order("heed"),
@@ -238,6 +239,12 @@ impl Trial {
 
     fn has_double(&self) -> bool {
         !self.options["double"].is_null()
+    }
+
+    fn end_and_stay(&mut self, worker: Worker) -> Result<()> {
+        self.actor(worker)?.order("stay");
+        self.actor(worker)?.order("end");
+        self.expect(worker, "returned").map(drop)
     }
 
     fn ignore_signal(&mut self, worker: Worker) -> Result<()> {

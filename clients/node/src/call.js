@@ -106,6 +106,11 @@ export class Call {
     this.signal = signal;
   }
 
+  /** The address of the sidecar. */
+  get api() {
+    return this.#transport.api;
+  }
+
   /** Whether the address is known to be right. */
   get isAnswered() {
     return this.#client.answered === this.#transport.api;

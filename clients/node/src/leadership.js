@@ -3,6 +3,7 @@ import { Call, LONG_POLL, prepare, RETRY } from "./call.js";
 import { HOUR, now } from "./clock.js";
 import { duration } from "./connection.js";
 import { SettingError } from "./errors.js";
+import { reportExitOf } from "./exit.js";
 import { isWorthStarting, quarter, RENEW_MIN, resultOf, runWork } from "./hold.js";
 import { checkDuration, checkOptions, checkWork, STOP_WITHIN } from "./settings.js";
 
@@ -58,6 +59,7 @@ export async function lead(client, work, options = {}) {
       });
       const outcome = await runWork(call, right, work);
       if (outcome.end === "failed") call.warn(`the work has failed, so the call ends: ${inspect(outcome.error)}`);
+      if (outcome.end === "returned") reportExitOf(call);
       if (outcome.end !== "lost") return resultOf(outcome);
       const { afterExpiry, isShort } = outcome;
       if (afterExpiry === "returned") call.warn(RETURNED_LATE);

@@ -1,4 +1,4 @@
-"""How this process names itself and its jobs' functions to the sidecar."""
+"""How this process names itself and its jobs' functions to the sidecar, and how it reports its exit."""
 
 from __future__ import annotations
 
@@ -12,6 +12,19 @@ from typing import Any, Callable
 
 # The sidecar keeps no more.
 LONGEST_PROGRAM = 64
+# For each process id and address, what to do at the exit. A forked child inherits the entries of its parent.
+_at_exit: dict[tuple[int, str], Callable[[], object]] = {}
+
+
+def at_exit(address: str, action: Callable[[], object]) -> None:
+    """Replaces the earlier action for this address."""
+    # Unlike atexit, this also runs in a child of multiprocessing, and never in a fork. Few programs need its import.
+    from multiprocessing.util import Finalize
+
+    key = (os.getpid(), address)
+    if key not in _at_exit:
+        Finalize(None, lambda: _at_exit[key](), exitpriority=0)
+    _at_exit[key] = action
 
 
 def this_process() -> dict[str, object]:

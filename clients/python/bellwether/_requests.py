@@ -28,6 +28,7 @@ TOO_OLD = "is too old or no sidecar: this package needs Bellwether 0.3.0 or newe
 NEWER: dict[str, dict[tuple[str, ...], str]] = {
     "leader": {
         ("outcome",): "the lead stays on a replica whose work has failed",
+        ("exited",): "no other replica takes over now that this process exits",
         ("stop_within",): "a planned stop does not wait for the leader's work",
     },
     "once": {

@@ -15,8 +15,8 @@ from urllib.parse import quote
 from ._clock import Clock
 from ._errors import Busy, Lost, SettingError, Unavailable, warn
 from ._hold import NOT_LEADING, Grant
-from ._http import Aborted, Foreign
-from ._process import this_process
+from ._http import Aborted, Connection, Foreign
+from ._process import at_exit, this_process
 from ._requests import NO_ANSWER, TIMEOUT, TOO_OLD, Answer, Contact, Requests
 from ._settings import milliseconds
 from ._stop import Span
@@ -149,6 +149,14 @@ class Leader(Right):
     def give_back(self, ending: Ending) -> None:
         outcome = {} if ending is Ending.RETURNED else {"outcome": ending.value}
         self._try_twice("DELETE", self._path, {"owner": self._id, **outcome})
+        # The sidecar keeps the lead after work has returned, because a loop may begin it again.
+        if ending is Ending.RETURNED and self.contact.connect is Connection:
+            at_exit(self.contact.address.text, self._report_exit)
+
+    def _report_exit(self) -> None:
+        # Whatever listens there now is not the sidecar that has kept the lead.
+        with suppress(Foreign, SettingError):
+            self._try_twice("DELETE", self._path, {"owner": self._id, "exited": "true"})
 
     def take(self) -> Grant:
         self.contact.leaders.append(self._pid)

@@ -25,6 +25,7 @@ class Actor {
     static final BlockingQueue<String> results = new LinkedBlockingQueue<>();
     static volatile boolean ignores;
     static volatile boolean isCancelled;
+    static volatile boolean stays;
     static FakeSidecar fake;
 
     static void say(Instant at, String event) {
@@ -44,6 +45,7 @@ class Actor {
                     isCancelled = true;
                     caller.interrupt();
                 }
+                case "stay" -> stays = true;
                 case "refuse" -> fake.refuse();
                 case "take_away" -> fake.takeAway();
                 case "grant" -> fake.grant();
@@ -108,7 +110,7 @@ class Actor {
         return true;
     }
 
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws InterruptedException {
         Pattern.compile("\"(\\w+)\":\"?([^\",}]*)")
                 .matcher(arguments[1])
                 .results()
@@ -140,6 +142,9 @@ class Actor {
                             + fake.runs(options.get("name")).stream()
                                     .map(it -> it.name().toLowerCase(Locale.ROOT))
                                     .collect(Collectors.joining(" ")));
+        }
+        if (stays) {
+            orders.join();
         }
     }
 }

@@ -14,6 +14,7 @@ const say = (event, time = Date.now()) => console.log(`${time * 1000} ${event}`)
 /** `end` and `fail`, until a work obeys them. */
 const commands = [];
 let ignoresLoss = false;
+let stays = false;
 /** So many calls of the work must heed the signal that they have ignored. */
 let mustHeed = 0;
 const caller = new AbortController();
@@ -32,6 +33,7 @@ input.on("close", () => process.exit(0));
 input.on("line", (line) => {
   if (line === "ignore" || line === "heed") ignoresLoss = line === "ignore";
   else if (line === "heed_once") mustHeed++;
+  else if (line === "stay") stays = true;
   else if (line === "cancel") caller.abort();
   else if (line === "refuse") fake.refuse();
   else if (line === "take_away") fake.takeAway();
@@ -93,5 +95,7 @@ try {
 }
 if (given.double && kind === "once") say(`runs ${fake.runs(given.name).join(" ")}`);
 // No call of process.exit, so that a timer or socket that the package leaves behind shows.
-input.removeAllListeners("close").close();
-process.stdin.destroy();
+if (!stays) {
+  input.removeAllListeners("close").close();
+  process.stdin.destroy();
+}

@@ -146,6 +146,8 @@ def main(kind: str, text: str, manner: str = "threads") -> None:
         say(f"error work {error}")
     if "double" in options and kind == "once":
         say(" ".join(["runs", *fake.runs(options["name"])]))
+    while "stay" in orders:
+        time.sleep(STEP)
 
 
 if __name__ == "__main__":

@@ -135,13 +135,21 @@ final class LeaderClaim extends Claim {
         } else if (outcome == Outcome.FAILED || shortHolds > 1) {
             query.put("outcome", "failed");
         }
+        delete(query);
+        if (healthyAt != null) {
+            log.info("this process has stopped leading");
+        }
+        if (outcome == Outcome.SUCCEEDED) {
+            var exit = Map.of("owner", owner, "exited", "true");
+            ExitReports.add(requests.address(), () -> delete(exit));
+        }
+    }
+
+    private void delete(Map<String, String> query) throws InterruptedException {
         try {
             requests.send("DELETE /leader", query, RELEASE_TIMEOUT, it -> it.status() < 300);
         } catch (IOException | Setting failure) {
             log.debug("the release has failed, so the last response has to expire: " + failure);
-        }
-        if (healthyAt != null) {
-            log.info("this process has stopped leading");
         }
     }
 

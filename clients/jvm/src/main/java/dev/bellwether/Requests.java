@@ -24,6 +24,8 @@ final class Requests {
     private static final Map<String, String> NEWER_PARAMETERS = Map.of(
             "outcome",
             "no other replica takes over when the leader's work fails",
+            "exited",
+            "no other replica takes over now that this process exits",
             "stop_within",
             "a planned stop does not wait for the leader's work",
             "command_hash",
@@ -95,6 +97,10 @@ final class Requests {
                 Thread.sleep(pause.toMillis());
             }
         }
+    }
+
+    String address() {
+        return endpoint.toString();
     }
 
     void succeeded() {
