@@ -47,6 +47,7 @@ check_texts() {
   check "YAML" yamllint --strict .
   check "charts, manifests, rules, dashboard, Dockerfile" scripts/lint-charts.sh
   check "their checks bite" scripts/lint-charts.sh --self-test
+  check "each flag and reason is in the test of agreement" lint-python scripts/check_agreement.py
   check "workflows" actionlint
   check "links and anchors" scripts/check-links.sh
   check "spelling" typos --quiet

@@ -62,9 +62,11 @@ cargo_deny_from_source() {
   fi
 }
 
+find_promtool() { cached "promtool-$(release | digest)/bin" promtool_from_debian; }
+
 promtool_from_debian() {
   local folder=$1 package found
-  mkdir "$folder/debian"
+  mkdir -p "$folder/debian" "$folder/bin"
   # It has a package of its own from Debian 13 on.
   for package in promtool prometheus; do
     if unpack_debs "$folder/debian" "$package" && take_programs "$folder/debian" "$folder/bin" promtool; then
