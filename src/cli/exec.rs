@@ -13,7 +13,7 @@ use thiserror::Error;
 use super::exit::Exit;
 use super::output::fail;
 use super::run;
-use crate::input::ConfigFault;
+use crate::input::{ConfigFault, redacted_program};
 use crate::settings::{CommandFlags, RunFlags};
 
 /// The usage line, with what every start needs: an election, a lock and a command.
@@ -133,7 +133,7 @@ pub(super) fn program_of(command: &[OsString]) -> Result<&OsStr, Exit> {
 pub(super) fn find_program(command: &[OsString]) -> Result<&OsStr, UnusableProgram> {
     let program = command.first().map_or(OsStr::new(""), OsString::as_os_str);
     let found = check_command(program, env::var_os("PATH").as_deref());
-    found.map(|()| program).map_err(|why| UnusableProgram { name: program.to_string_lossy().into_owned(), why })
+    found.map(|()| program).map_err(|why| UnusableProgram { name: redacted_program(&program.to_string_lossy()), why })
 }
 
 /// Whether the program can be executed, as far as this can be checked without running it. A standby should find a fault

@@ -101,7 +101,8 @@ pub enum ProbeTarget {
 /// It leaves out a command and a query, because they can contain a secret.
 impl fmt::Display for ProbeTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let without_query = |path: &str| path.split_once('?').map_or(path.to_owned(), |(path, _)| format!("{path}?…"));
+        let without_query =
+            |path: &str| path.split_once(['?', '&']).map_or(path.to_owned(), |(path, _)| format!("{path}?…"));
         match self {
             Self::Http { host, path } => write!(f, "http://{host}{}", without_query(path)),
             Self::Unix { socket, path } => write!(f, "unix:{}?path={}", socket.display(), without_query(path)),

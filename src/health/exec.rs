@@ -14,6 +14,7 @@ use nix::unistd::Pid;
 use tokio::task::JoinSet;
 
 use super::probe_failure::{ProbeFailure, ensure_none_hangs};
+use crate::input::redacted_program;
 use crate::work::{SHELL, prepare_child};
 
 /// Runs one command at a time. If a command hangs in the kernel, so that it cannot even be killed, no other one is
@@ -36,9 +37,7 @@ impl CommandRunner {
     /// nothing more can be said.
     pub(super) async fn run_program(&mut self, program: &str, arguments: &[String]) -> Result<(), ProbeFailure> {
         ensure_none_hangs(&mut self.runs)?;
-        // A whole command line in the place of the program can contain a secret.
-        let name =
-            program.split_once(char::is_whitespace).map_or(program.to_owned(), |(first, _)| format!("{first} …"));
+        let name = redacted_program(program);
         let group = Arc::new(
             ProcessGroup::start(program, arguments)
                 .map_err(|error| ProbeFailure::Unhealthy(format!("{name} cannot be started: {error}")))?,

@@ -286,9 +286,9 @@ mod tests {
     use crate::settings::testing::{config, fault};
 
     #[test]
-    fn every_kind_of_target_is_understood_and_shown_as_it_is_meant() {
+    fn every_kind_of_target_is_understood_and_shown_without_secrets() {
         for (text, as_shown) in [
-            ("http://localhost:8080/healthz?full=1", "http://localhost:8080/healthz?full=1"),
+            ("http://localhost:8080/healthz?full=1", "http://localhost:8080/healthz?…"),
             ("http://localhost:8080", "http://localhost:8080/"),
             ("http://app/healthz", "http://app:80/healthz"),
             ("http://[::1]:8080/", "http://[::1]:8080/"),
@@ -297,11 +297,11 @@ mod tests {
             ("http://[10.1.2.3]:8080/", "http://10.1.2.3:8080/"),
             ("tcp://127.0.0.1:5432", "tcp://127.0.0.1:5432"),
             ("tcp://[::1]:5432/", "tcp://[::1]:5432"),
-            ("exec:test -e /tmp/a && true", "exec:test -e /tmp/a && true"),
+            ("exec:test -e /tmp/a && true", "exec:…"),
             ("file:/run/alive", "file:/run/alive"),
             ("file:/run/alive?max-age=1m30s", "file:/run/alive?max-age=1m30s"),
             ("unix:/run/app.sock", "unix:/run/app.sock?path=/"),
-            ("unix:/run/app.sock?path=/healthz?a=b", "unix:/run/app.sock?path=/healthz?a=b"),
+            ("unix:/run/app.sock?path=/healthz?a=b", "unix:/run/app.sock?path=/healthz?…"),
         ] {
             let parsed = parse_target(text, true).map(|target| target.to_string());
             assert_eq!(parsed, Ok(as_shown.to_owned()), "{text}");
@@ -330,11 +330,11 @@ mod tests {
             ("exec:[]", "has no program"),
             (r#"exec:["","a"]"#, "has no program"),
             ("file:alive", "write for example file:/run/app/alive"),
-            ("file:/alive?age=1s", "unknown option \"age\"; the only one is max-age"),
+            ("file:/alive?age=1s", "unknown option; the only one is max-age"),
             ("file:/alive?max-age=10", "has a max-age that has no unit"),
             ("file:/alive?max-age=0s", "max-age of 0s"),
             ("unix:app.sock", "write for example unix:/run/app.sock"),
-            ("unix:/run/app.sock?url=/", "unknown option \"url\"; the only one is path"),
+            ("unix:/run/app.sock?url=/", "unknown option; the only one is path"),
             ("unix:/run/app.sock?path=healthz", "?path=/healthz"),
             ("unix:/run/app.sock?path=/a b", "?path=/healthz"),
         ] {
@@ -348,8 +348,8 @@ mod tests {
 
     #[test]
     fn only_a_json_array_of_strings_needs_no_shell() {
-        let shown = parse_target(r#"exec:["test", "$a \"b\""]"#, false).map(|target| target.to_string());
-        assert_eq!(shown.as_deref(), Ok(r#"exec:["test","$a \"b\""]"#));
+        let program = ProbeTarget::Program { program: "test".into(), arguments: vec![r#"$a "b""#.into()] };
+        assert_eq!(parse_target(r#"exec:["test", "$a \"b\""]"#, false), Ok(program));
         for line in ["[ -e /a ]", r#"[ "$a" = b ]"#] {
             assert_eq!(parse_exec(line, true), Ok(ProbeTarget::Exec(line.to_owned())));
         }
@@ -364,7 +364,7 @@ mod tests {
             assert_eq!(config.app_health.is_none(), other.is_empty());
             assert!(fault(&with(0)).starts_with("--app-health-failures:"));
         }
-        assert!(fault("--command-health pod -- x").starts_with("--command-health: \"pod\" is only for --app-health"));
+        assert!(fault("--command-health pod -- x").starts_with("--command-health: is only for --app-health"));
         assert!(fault("--app-health-failures 2 -- x").contains("without --command-health or --app-health"));
     }
 

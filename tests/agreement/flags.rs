@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use anyhow::{Result, ensure};
 use support::ports::free_loopback_address;
 
-use crate::row::Limit::{self, CheckOnlyWarns, HiddenFromStore, HiddenFromTwin};
+use crate::row::Limit::{CheckOnlyWarns, HiddenFromStore, HiddenFromTwin};
 use crate::row::{ALL, BUT_QUEUE, Row, WITH_DEPUTY, row};
 use crate::set_up::{SetUp, WORK};
 
@@ -107,11 +107,11 @@ fn commands() -> Vec<Row> {
         row("the command fails, and is not restarted", ALL, |it| it.exec("", "sleep 1; false"))
             .limits(&[CheckOnlyWarns]),
         row("the command fails after each restart", ALL, |it| it.exec("--restart on-failure", "false"))
-            .limits(&[CheckOnlyWarns, HiddenFromStore])
+            .limits(&[HiddenFromStore])
             .covers(&["command_failing"])
             .in_ci(),
         row("the command exits with 0 at once", ALL, |it| it.exec("--restart always", BROKEN_PIPELINE))
-            .limits(&[CheckOnlyWarns, HiddenFromStore]),
+            .limits(&[HiddenFromStore]),
         row("only the leader's command exits with 0 at once", ALL, |it| {
             it.exec("--restart always", BROKEN_PIPELINE)?;
             it.last()?.wait_until_leading()?;
@@ -121,7 +121,7 @@ fn commands() -> Vec<Row> {
         row("the command hangs", ALL, |it| {
             it.exec(&format!("--restart always --command-health exec:false {QUICK_PROBES}"), "sleep 600")
         })
-        .limits(&[CheckOnlyWarns, HiddenFromStore]),
+        .limits(&[HiddenFromStore]),
         row("the hook fails on every replica", ALL, |it| it.both("--on-lead false"))
             .limits(&[CheckOnlyWarns])
             .covers(&["cooling_down"])
@@ -138,16 +138,15 @@ fn commands() -> Vec<Row> {
 }
 
 fn workers() -> Vec<Row> {
-    const OF_LEADER: &[Limit] = &[CheckOnlyWarns, HiddenFromStore];
     vec![
         row("the only worker has failed", ALL, |it| end_worker(it, &["outcome=failed"]))
-            .limits(OF_LEADER)
+            .limits(&[HiddenFromStore])
             .covers(&["failed"]),
         row("the only worker was cancelled", ALL, |it| end_worker(it, &["outcome=cancelled"]))
-            .limits(OF_LEADER)
+            .limits(&[HiddenFromStore])
             .covers(&["cancelled"]),
         row("the only worker has stopped asking", ALL, |it| end_worker(it, &[]))
-            .limits(OF_LEADER)
+            .limits(&[HiddenFromStore])
             .covers(&["vanished"]),
         row("the leader's worker has returned and exited, and another waits", BUT_QUEUE, |it| {
             end_worker(it, &["outcome=returned", "exited=true"])?;

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result};
 use support::etcd::EtcdOptions;
 use support::ports::free_loopback_address;
 use support::sidecar::{Lock, LockStore};
-use support::{HttpClient, PATIENCE, Sidecar, SidecarOptions, wait_for};
+use support::{HttpClient, PATIENCE, Sidecar, SidecarOptions, Wait, wait_for};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -135,6 +135,12 @@ impl SetUp {
         let before = done()?;
         thread::sleep(Duration::from_secs(1));
         Ok(done()? > before)
+    }
+
+    /// Until a holder counts as silent, no tool can know of its end. Another program gets three minutes for that.
+    pub fn wait_for_silence(&mut self) -> Result<()> {
+        let (wait, sidecar) = (Wait::OFTEN.every(Duration::from_secs(2)).within(Duration::from_mins(5)), self.last()?);
+        wait.until("the silence", || Ok(!sidecar.request("GET", "/status/store", &[])?.json()["wait"].is_null()))
     }
 
     pub fn wait_until_work_stops(&self) -> Result<()> {

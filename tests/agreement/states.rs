@@ -13,7 +13,7 @@ use support::kubernetes::{ApiServer, Content};
 use support::ports::free_loopback_address;
 use support::postgres::{DATABASE, USER};
 use support::sidecar::Lock::{Etcd, File, Lease, Postgres, Queue};
-use support::{Direction, Flow, Process, Sidecar, SidecarOptions, Wait};
+use support::{Direction, Flow, Process, Sidecar, SidecarOptions};
 
 use crate::row::Limit::CheckOnlyWarns;
 use crate::row::{IN_ETCD, Row, WITH_DEPUTY, WITH_SERVER, row};
@@ -72,6 +72,14 @@ fn etcd() -> Vec<Row> {
         })
         .covers(&["lock_without_lease"])
         .in_ci(),
+        row("the lock key was put there by hand, with a lease of a day", &[Etcd], |it| {
+            let mut client = it.runtime.block_on(it.store.etcd()?.any_client())?;
+            let lease = it.runtime.block_on(client.lease_grant(86_400, None))?.id();
+            it.runtime.block_on(it.store.etcd()?.put(LOCK_KEY, "maintenance", lease))?;
+            it.both("")?;
+            it.wait_for_silence()
+        })
+        .limits(&[CheckOnlyWarns]),
         row("a key was put into the queue by hand", &[Queue], |it| {
             it.set("--lock-key", "/queue");
             it.runtime.block_on(it.store.etcd()?.put("/queue/1", "maintenance", 0))?;
@@ -163,9 +171,7 @@ fn lease() -> Vec<Row> {
         }),
         row("the Lease was given to a holder by hand", &[Lease], |it| {
             patch_lease(it, &json!({"spec": {"holderIdentity": "maintenance", "leaseDurationSeconds": 86400}}))?;
-            // For three minutes, this looks like another program that renews seldom.
-            let wait = Wait::OFTEN.within(Duration::from_mins(5));
-            wait.until("the silence", || Ok(it.last()?.leader()?.1["name"] == ""))
+            it.wait_for_silence()
         })
         .limits(&[CheckOnlyWarns])
         .covers(&["silent_holder"]),
@@ -241,8 +247,10 @@ fn postgres() -> Vec<Row> {
         row("the row has the format of a later version", &[Postgres], |it| {
             change_database(it, r#"UPDATE bellwether SET record = '{"version": 99}'"#)
         }),
-        row("the synchronous replica server is gone", &[Postgres], |it| {
+        row("the synchronous replica server is gone, and another is there", &[Postgres], |it| {
             it.lead_and_stop("")?;
+            let asynchronous = it.store.postgres()?.replica()?;
+            it.keep(asynchronous);
             it.store.postgres()?.sql("ALTER SYSTEM SET synchronous_standby_names = 'gone'")?;
             it.store.postgres()?.sql("SELECT pg_reload_conf()")?;
             it.store.postgres()?.wait_until("SELECT current_setting('synchronous_standby_names') = 'gone'")?;
@@ -286,9 +294,7 @@ fn file() -> Vec<Row> {
             let frozen = it.replicas[0].sidecar.take().context("it has started")?;
             it.keep(frozen);
             it.start(it.options("--never-lead"))?;
-            support::wait_for("the silence", || {
-                Ok(!it.last()?.request("GET", "/status/store", &[])?.json()["wait"].is_null())
-            })
+            it.wait_for_silence()
         })
         .limits(&[CheckOnlyWarns]),
     ]

@@ -123,8 +123,13 @@ fn no_output_shows_the_command_or_the_query_of_a_probe() -> Result<()> {
     const SECRET: &str = "s3cretPW";
     let (store, closed) = (LockStore::file()?, free_loopback_address()?);
     let (program, url) = (format!(r#"exec:["false -a {SECRET}"]"#), format!("{closed}/health?token={SECRET}"));
-    let valid =
-        [format!("exec:false -a {SECRET}"), program, format!("http://{url}"), format!("unix:/none?path=/?{SECRET}")];
+    let valid = [
+        format!("exec:false -a {SECRET}"),
+        program,
+        format!("http://{url}"),
+        format!("unix:/none?path=/&{SECRET}"),
+        format!(r#"exec:["PW={SECRET}"]"#),
+    ];
     let invalid = [format!("redis-cli -a {SECRET}"), format!("https://{url}"), format!("unix:/none?{SECRET}")];
     for target in valid.iter().chain(&invalid) {
         let said = say(&[&["check", "--election=web", "--app-health", target], &*store.arguments()].concat());

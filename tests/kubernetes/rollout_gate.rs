@@ -122,6 +122,7 @@ mod slow {
         fixture.start("new", |options| {
             SidecarOptions { etcd_endpoints: vec![other.endpoint()], ..options }.with(&["--lock-key=/blocked"])
         })?;
+        fixture.sidecar("new")?.wait_for_log("has no lease")?;
         assert!(is_held(&mut fixture, "new")?.contains("has no lease"));
         other.delete("/blocked").await?;
         passes(&mut fixture, "new")

@@ -169,7 +169,11 @@ mod slow {
         let (mut options, first) = (store.sidecar(PROGRAM, "one"), store.postgres()?.url());
         options.arguments.iter_mut().filter(|it| **it == first).for_each(|url| *url = promoted.url());
         let variable = ("BELLWETHER_IDENTITY", "after-a-failover");
-        let sidecar = Sidecar::start(&options.with(&["--lease-ttl", "1h"]).with_env(variable.0, variable.1))?;
+        let sidecar = Sidecar::start(
+            &options
+                .with(&["--lease-ttl=1h", "--keepalive-interval=16s", "--log-format=text"])
+                .with_env(variable.0, variable.1),
+        )?;
         let advice = sidecar.wait_for_log("force-release")?;
         ensure!(paste(&advice, &[variable])?.contains("The lock was released"));
         sidecar.wait_until_leading()?;
@@ -180,7 +184,8 @@ mod slow {
     #[tokio::test]
     async fn a_former_leader_that_is_a_standby_by_now_prevents_no_release() -> Result<()> {
         let mut store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
-        let flags = ["--lease-ttl", "1h", "--safety-margin", "59m45s", "--keepalive-interval", "2s"];
+        let flags = ["--lease-ttl=1h", "--session-ttl=1h", "--safety-margin=59m45s", "--keepalive-interval=2s"];
+        // The margin ends the term after 15 s without the store, and the wait still lasts an hour.
         let options = store.sidecar(PROGRAM, "one").with(&flags);
         let (options, _port) = behind_proxy(options.with(&["--failover-time", "59m59s"]))?;
         let (former, term) = Sidecar::start_leader(&options)?;

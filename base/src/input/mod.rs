@@ -17,7 +17,8 @@ pub use self::fault::{AlreadyReported, ConfigFault, Faults, NameCheck};
 pub use self::flag::{Flag, Setting};
 pub use self::names::*;
 pub use self::text::{
-    FaultPhrase, clean, is_unprintable, password_of, printable, redacted, redacted_path, shell_word, whole_number,
+    FaultPhrase, clean, is_unprintable, password_of, printable, redacted, redacted_path, redacted_program, shell_word,
+    whole_number,
 };
 pub use crate::flags;
 pub use bellwether_core::time::HumanDuration;

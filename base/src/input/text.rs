@@ -88,6 +88,11 @@ pub fn redacted_path(path: &Path) -> String {
     redacted(&path.to_string_lossy())
 }
 
+/// The name of a program for an error. A whole command line or an assignment in its place can contain a secret.
+pub fn redacted_program(name: &str) -> String {
+    name.split_once(|c: char| c.is_whitespace() || c == '=').map_or(name.to_owned(), |(first, _)| format!("{first} …"))
+}
+
 /// Replaces everything between the scheme and the last `@` with `…`. It may contain a password, and the password may
 /// contain slashes.
 fn without_credentials(item: &str) -> String {

@@ -197,12 +197,17 @@ fn work_that_fails_gives_the_leadership_back() {
     scene.rival_claims(RIVAL, RIVAL_LEASE);
     scene.live(COOLDOWN * 2);
     assert_eq!(scene.orders, [], "a standby starts no work");
+    scene.live(Duration::from_mins(10));
+    scene.etcd.revoke(RIVAL_LEASE);
+    scene.live(T);
+    assert_eq!((scene.leads(), scene.view().worker), (true, Worker::Unknown), "an old failure is forgotten");
 }
 
 /// The hook of a lone leader fails. Returns the whole seconds from the release until its next work starts.
 fn seconds_until_the_next_try(scene: &mut CandidateTest) -> u64 {
-    scene.orders.truncate(1);
-    let work = started(scene);
+    let Some(&Effect::StartWork { id: work, .. }) = std::mem::take(&mut scene.orders).first() else {
+        panic!("no work has started")
+    };
     scene.event(Event::WorkFailed { id: work });
     stopped(scene, work);
     scene.event(Event::WorkStopped { id: work });

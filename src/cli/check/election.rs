@@ -44,9 +44,7 @@ pub(super) async fn check(
         (Some(wait), _) => found.warn(Topic::Election, wait.sentences(lock_flags).join("; ")),
         (None, Some(why)) => found.warn(
             Topic::Election,
-            format!(
-                "the store has the election {name}, but {why}; if a sidecar runs, bellwether status beside it says why"
-            ),
+            format!("the store has the election {name}, but {why}; bellwether status beside a sidecar says why"),
         ),
         (None, None) => found.pass(Topic::Election, format!("the election {name} has a leader that renews its lock")),
     }

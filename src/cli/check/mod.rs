@@ -96,7 +96,8 @@ pub async fn run(
         Box::pin(check_application(config.app_health.as_ref())),
     );
     if let Some(own) = own {
-        own.report(running.is_some(), &mut store);
+        let sidecars = RunningSidecar::all(&own_variables(flags));
+        own.report(sidecars.iter().any(|sidecar| sidecar.has(run, command)), &mut store);
     }
     found.0.extend([store, label, advertise, health].into_iter().flat_map(|part| part.0));
     let outlook = Outlook::of(me.timings.lease_ttl(), &in_force.unwrap_or(me.timings), me.lock().kind());
@@ -104,10 +105,15 @@ pub async fn run(
     Ok(if found.has_failed() { Exit::No } else { Exit::Done })
 }
 
+/// The variables that only this command has.
+fn own_variables(flags: &CheckFlags) -> Vec<String> {
+    flags.settings().iter().map(|flag| variable(flag.name())).collect()
+}
+
 /// `None`: the command line has a sidecar's flag, or not exactly one sidecar runs beside this process.
 fn find_sidecar(flags: &CheckFlags, matches: &ArgMatches, found: &mut Findings) -> Option<RunningSidecar> {
     let (_, given) = matches.subcommand()?;
-    let of_check: Vec<String> = flags.settings().iter().map(|flag| variable(flag.name())).collect();
+    let of_check = own_variables(flags);
     let mut typed = given.ids().filter(|id| given.value_source(id.as_str()) == Some(ValueSource::CommandLine));
     if typed.any(|id| !of_check.contains(&variable(id.as_str()))) {
         return None;
@@ -127,7 +133,9 @@ fn command_if_given<'a>(run: &RunFlags, flags: &'a CommandFlags, found: &mut Fin
     if !flags.command.is_empty() {
         return Some(flags);
     }
-    for flag in flags.settings().into_iter().filter(|flag| flag.is_set()) {
+    // The command of `exec` inherits its variables.
+    let is_nested = ProcessEnvironment::read().has_term;
+    for flag in flags.settings().into_iter().filter(|flag| flag.is_typed() || (flag.is_set() && !is_nested)) {
         match flag.origin() {
             Some(variable) => found.warn(Topic::Settings, format!("{variable}: is not checked, because {FOR_EXEC}")),
             None => found.fail(Topic::Settings, format!("{flag}: has no effect, because {FOR_EXEC}")),

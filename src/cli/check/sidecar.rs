@@ -23,7 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct OwnSidecar {
     election: String,
     identity: String,
-    leading: bool,
+    /// Of the leader.
+    name: String,
+    not_leading: Option<String>,
     worker: Option<String>,
     blocked: Option<String>,
 }
@@ -43,13 +45,17 @@ impl OwnSidecar {
 
     /// Unless the checked flags are `its_own`, they may be the fix for its fault.
     pub(super) fn report(&self, its_own: bool, found: &mut Findings) {
-        if let Some(why) = self.blocked.as_ref().filter(|_| !found.has_failed()) {
-            let verdict = if its_own { Verdict::Failed } else { Verdict::Warning };
-            found.add(verdict, Topic::Election, format!("the running sidecar cannot lead: {why}"));
-        }
+        let verdict = if its_own { Verdict::Failed } else { Verdict::Warning };
         let own_work = WorkStatus::of(LeaderEvidence::Itself(Worker::named(self.worker.as_deref())));
-        if let Some(why) = own_work.reason().filter(|_| self.leading) {
-            found.warn(Topic::Election, why);
+        match (&self.blocked, &self.not_leading, own_work.reason()) {
+            // Its reason would repeat the failure.
+            _ if found.has_failed() => {}
+            (Some(why), _, _) => found.add(verdict, Topic::Election, format!("the running sidecar cannot lead: {why}")),
+            (None, None, Some(why)) => found.add(verdict, Topic::Election, why),
+            (None, Some(why), _) if self.name.is_empty() => {
+                found.warn(Topic::Election, format!("the running sidecar knows no leader, and does not lead: {why}"));
+            }
+            (None, _, _) => {}
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::clock;
 use crate::election::{BlockingLock, RecordKind, RenewalWatch, WatchVerdict, watch_time};
 use crate::heartbeat::{PortState, probe};
 use crate::input::{ConfigFault, Faults, HumanDuration, printable, shell_word};
-use crate::settings::{ForceReleaseConfig, ForceReleaseFlags};
+use crate::settings::{ForceReleaseConfig, ForceReleaseFlags, RunFlags};
 use crate::stores::contract::{LockHolder, StoreError};
 use crate::timings::{LEASE_TTL_DEFAULT, LEASE_TTL_MAX, default_keepalive_interval};
 
@@ -61,18 +61,25 @@ pub async fn run(flags: &ForceReleaseFlags) -> Result<Exit, Vec<ConfigFault>> {
     let sidecar = RunningSidecar::unless(&flags.store).or_else(|| RunningSidecar::of_election(&flags.store));
     let store = sidecar.map_or_else(|| flags.store.clone(), |sidecar| sidecar.store);
     let mut config = ForceReleaseConfig::parse(&ForceReleaseFlags { store, ..flags.clone() })?;
-    let of_sidecars = interval_of_sidecars(&config.store.description().election.name);
+    let of_sidecars = interval_of_sidecars(&config.store.description().election.name, stated_interval);
     config.renewal_interval_min = config.renewal_interval_min.max(of_sidecars);
     Ok(force_release(&config).await.map_or_else(|Refusal(exit, why)| fail(exit, printable(&why)), |()| Exit::Done))
 }
 
 /// Replicas usually have the same flags, so the sidecars here show how rarely the holder may renew.
-fn interval_of_sidecars(election: &str) -> Duration {
+fn interval_of_sidecars(election: &str, interval: fn(&RunFlags) -> Option<Duration>) -> Duration {
     let sidecars = RunningSidecar::all(&[]).into_iter().filter(|it| it.store.lock.election.text() == Some(election));
-    sidecars
-        .filter_map(|it| Faults::default().read(&it.flags.timings.keepalive_interval).ok()?)
-        .max()
-        .unwrap_or_default()
+    sidecars.filter_map(|it| interval(&it.flags)).max().unwrap_or_default()
+}
+
+fn stated_interval(flags: &RunFlags) -> Option<Duration> {
+    Faults::default().read(&flags.timings.keepalive_interval).ok()?
+}
+
+/// For a lock that is missing, and so names no lease from which the default would follow.
+fn effective_interval(flags: &RunFlags) -> Option<Duration> {
+    let lease_ttl = Faults::default().read(&flags.timings.lease_ttl).ok()?;
+    stated_interval(flags).or(lease_ttl.map(|ttl| default_keepalive_interval(ttl, flags.deputy.failover_time.is_set())))
 }
 
 fn say(line: &str) {
@@ -132,7 +139,7 @@ fn assertion(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Option<&L
             ));
             if let BlockingLock::Missing(_) = lock {
                 say(
-                    "It has no record of this election at all, so make sure that --election and --namespace are right.",
+                    "It has no record of this election at all, so the release creates one. Make sure that its name is right.",
                 );
             }
             Ok("no replica leads, and that the work of the last leader has ended".into())
@@ -194,8 +201,11 @@ fn renewal_interval(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Op
         say("The process has ended. Waiting until its last response has expired.");
         return validity.min(LEASE_TTL_MAX);
     }
-    let of_released_row = || {
-        let BlockingLock::Record { record, .. } = lock else { return None };
+    let without_holder = || {
+        let BlockingLock::Record { record, .. } = lock else {
+            let of_sidecars = interval_of_sidecars(&config.store.description().election.name, effective_interval);
+            return Some(of_sidecars.max(LEASE_TTL_DEFAULT));
+        };
         let term = record.note.term.as_ref();
         let default = default_keepalive_interval(
             record.duration().filter(|it| !it.is_zero())?,
@@ -203,7 +213,7 @@ fn renewal_interval(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Op
         );
         Some(term.and_then(|term| term.keepalive_interval).unwrap_or(default))
     };
-    let interval = holder.and_then(LockHolder::renewal_interval).or_else(of_released_row).unwrap_or(LEASE_TTL_DEFAULT);
+    let interval = holder.and_then(LockHolder::renewal_interval).or_else(without_holder).unwrap_or(LEASE_TTL_DEFAULT);
     let interval = whole_seconds(interval.max(config.renewal_interval_min).min(LEASE_TTL_MAX));
     let time = whole_seconds(watch_time(interval.0));
     say(&format!("Watching the lock for {time}, assuming that a live leader renews at least every {interval}."));

@@ -180,10 +180,10 @@ async fn ask_for_stored(address: &ApiAddress, timeout: Duration) -> Result<Optio
     // With --compat, such a sidecar responds as for `/`, and a release must not wait for that response.
     let answer =
         ask(address, Method::GET, "/status/store?valid_for=0s", timeout).await.map_err(|error| error.to_string())?;
-    match answer.field("error") {
-        Some(why) if answer.status == StatusCode::SERVICE_UNAVAILABLE => Err(why),
-        Some(_) | None => Ok(serde_json::from_str(&answer.body).ok()),
+    if [StatusCode::OK, StatusCode::NOT_FOUND].contains(&answer.status) {
+        return Ok(serde_json::from_str(&answer.body).ok());
     }
+    Err(answer.field("error").unwrap_or_else(|| format!("{address} answered {}", answer.status)))
 }
 
 /// The sidecar's own list of candidates can be old, and it does not know whether another leader still renews.

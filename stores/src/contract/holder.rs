@@ -6,7 +6,7 @@ use super::survey::{ElectionSnapshot, LockState};
 use crate::election::{FOREIGN_SILENCE_MAX, NamedDeputy, Peer, SharedRecord};
 use crate::ids::{Epoch, Identity, Revision};
 use crate::time::WallTime;
-use crate::timings::default_keepalive_interval;
+use crate::timings::{LEASE_TTL_MAX, default_keepalive_interval};
 
 /// etcd rounds a remaining TTL down to whole seconds.
 const TTL_STEP: Duration = Duration::from_secs(1);
@@ -22,6 +22,8 @@ pub struct LockHolder {
     pub epoch: Option<Epoch>,
     /// The fencing token. `None` if another program holds a Lease.
     pub term: Option<Revision>,
+    /// It is another program than a sidecar.
+    pub is_foreign: bool,
     /// The stored lease. `None` if the lock has none.
     pub lease: Option<Duration>,
     /// Its renewal interval. A holder states it only if it is longer than the default.
@@ -70,6 +72,8 @@ impl LockHolder {
             identity: lock.holder.clone(),
             epoch: record.map(|record| record.epoch),
             term: Some(lock.create_revision),
+            // In a queue, the keys of sidecars and of other programs look alike.
+            is_foreign: keys.holder_key.is_none() || lease > Some(LEASE_TTL_MAX),
             lease,
             stated_interval: record.and_then(|record| record.keepalive_interval),
             peer: record.and_then(|record| record.peer.clone()),
@@ -86,6 +90,7 @@ impl LockHolder {
             identity: record.holder()?.identity(),
             epoch: term.map(|term| term.epoch),
             term: term.map(|term| term.token),
+            is_foreign: term.is_none(),
             lease: record.duration(),
             stated_interval: term.and_then(|term| term.keepalive_interval),
             peer: term.and_then(|term| term.peer.clone()),
@@ -105,15 +110,12 @@ impl LockHolder {
     }
 
     /// The holder is silent after this time without a renewal, in which it has missed two. The interval of another
-    /// program is unknown, so that program has its whole lease, up to some minutes.
+    /// program that holds a record is unknown, so it has its whole lease. No other program has more than some minutes.
     #[must_use]
     pub fn silent_after(&self) -> Option<Duration> {
         let (lease, interval) = self.lease.zip(self.renewal_interval())?;
-        Some(lease.min(if self.term.is_some() {
-            interval.saturating_mul(2) + RENEWAL_DELAY
-        } else {
-            FOREIGN_SILENCE_MAX
-        }))
+        let missed = if self.term.is_some() { lease.min(interval.saturating_mul(2) + RENEWAL_DELAY) } else { lease };
+        Some(if self.is_foreign { missed.min(FOREIGN_SILENCE_MAX) } else { missed })
     }
 
     /// Whether the holder has stopped renewing. A holder that is only partitioned from the store is silent too, and

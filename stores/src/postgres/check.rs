@@ -20,10 +20,12 @@ use crate::random::random;
 use crate::resolver::{Address, first_success};
 
 const URL: &str = "--postgres-url";
-/// The trial write is rolled back, so it cannot show that every commit would wait.
-const COMMITS_WAIT: &str =
-    "SELECT '' WHERE NOT pg_is_in_recovery() AND current_setting('synchronous_standby_names') <> ''
-  AND current_setting('synchronous_commit') NOT IN ('off', 'local') AND NOT EXISTS (SELECT FROM pg_stat_replication)";
+/// The trial write is rolled back, so it cannot show that every commit would wait. A user without special permissions sees
+/// the name of a replica server, but not its `sync_state`.
+const COMMITS_WAIT: &str = "SELECT '' FROM lower(current_setting('synchronous_standby_names')) names
+  WHERE names <> '' AND NOT pg_is_in_recovery() AND current_setting('synchronous_commit') NOT IN ('off', 'local')
+  AND NOT EXISTS (SELECT FROM pg_stat_replication
+    WHERE coalesce(sync_state <> 'async', strpos(names, '*') > 0 OR strpos(names, lower(application_name)) > 0, true))";
 
 pub(super) async fn servers(database: &Arc<Database>, request: &CheckRequest) -> Findings {
     let tries = (0..database.settings.hosts.len()).map(|host| async move {

@@ -141,7 +141,9 @@ async fn a_long_wait_for_a_silent_holder_is_a_warning_that_names_force_release()
 
 #[tokio::test]
 async fn an_application_that_fails_is_a_warning_only_while_no_work_is_done() -> Result<()> {
-    let mut fixture = PodFixture::settled_with(&["web-0"]).await?;
+    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &["--answer-validity", "1s"]]).await?;
+    fixture.join("web-0")?;
+    fixture.wait_until_settled()?;
     let target = format!("--app-health=tcp://{}", free_loopback_address()?);
     let arguments = ["--etcd-endpoints", &fixture.etcd.endpoint(), &target, "--app-health-start-grace=1s"];
     start(&mut fixture, "web-1", "test", &arguments, &[])?;

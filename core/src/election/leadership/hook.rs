@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::worker::CALM;
 use crate::backoff::Backoff;
 use crate::time::Instant;
 
@@ -12,24 +13,28 @@ const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs
 /// The failures of the hook since its last success.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HookFailures {
-    /// Present after a failure.
-    pauses: Option<Backoff>,
+    /// When the last one was, and the next pauses.
+    failed: Option<(Instant, Backoff)>,
     paused_until: Option<Instant>,
 }
 
 impl HookFailures {
     /// Begins the next pause, and returns its length.
     pub(super) fn pause(&mut self, now: Instant) -> Duration {
-        let pause = self.pauses.get_or_insert(PAUSES).next_wait();
+        let mut pauses = self.failed.map_or(PAUSES, |(_, pauses)| pauses);
+        let pause = pauses.next_wait();
+        self.failed = Some((now, pauses));
         self.paused_until = Some(now.after(pause));
         pause
     }
 
     pub(super) const fn on_success(&mut self) {
-        self.pauses = None;
+        self.failed = None;
     }
 
-    pub(super) fn advance(&mut self, now: Instant) {
+    /// A failure says nothing about the next term if another replica has led for long since.
+    pub(super) fn advance(&mut self, now: Instant, leads: bool) {
+        self.failed.take_if(|(at, _)| !leads && now >= at.after(CALM));
         self.paused_until.take_if(|until| now >= *until);
     }
 
@@ -38,6 +43,6 @@ impl HookFailures {
     }
 
     pub(super) const fn has_failed(&self) -> bool {
-        self.pauses.is_some()
+        self.failed.is_some()
     }
 }

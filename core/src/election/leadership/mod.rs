@@ -293,7 +293,7 @@ impl Leadership {
         self.resign_for_pods(now, out);
         self.worker.advance(now.boot, self.lead().map(|lead| lead.term), out);
         self.command.advance(now.boot, self.lead().is_some(), out);
-        self.hook.advance(now.boot);
+        self.hook.advance(now.boot, self.lead().is_some());
         self.advance_handover(now, out);
         self.advance_standing_down(now);
         self.end_drain_if_done();
