@@ -592,6 +592,7 @@ paths:
                 restarted:
                   value:
                     wait: {reason: server_changed, lease_s: 300, remaining_s: 281}
+                    lock_flags: --election web --namespace shop --lock postgres
                     candidates: []
                     warnings: []
         '503':
@@ -1936,7 +1937,7 @@ components:
             `present` while this replica has a worker, which is a process that holds or waits for leadership through `/leader?owner=ID`.
             The other values say how the last worker ended; `vanished` means that it stopped sending requests. Missing until there has
             been a worker. `command_failing` means that this replica leads, and the command of `bellwether exec` keeps failing.
-            `hook_failing` means that it leads, and its `--on-lead` hook has not succeeded since its last failure.
+            `hook_failing` means that its `--on-lead` hook has not succeeded since its last failure.
           enum: [present, returned, failed, cancelled, vanished, command_failing, hook_failing]
         deputy: &deputy
           type: object
@@ -2040,6 +2041,9 @@ components:
       required: [wait, candidates, warnings]
       additionalProperties: false
       properties:
+        lock_flags:
+          type: string
+          description: The flags with which `bellwether force-release` reaches this lock, as words for a shell. Present during a wait.
         wait:
           type: [object, 'null']
           description: What the candidates wait for. Null if the lock is free or is being renewed.

@@ -64,7 +64,7 @@ pub enum WorkerLoss {
     Vanished,
     /// It is the command of `bellwether exec`, which fails after each restart.
     CommandFailing,
-    /// The hook `--on-lead` has failed in an earlier term, and has not succeeded since.
+    /// The hook `--on-lead` has failed, and has not succeeded since.
     HookFailing,
 }
 

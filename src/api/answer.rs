@@ -304,6 +304,9 @@ impl<'a> StatusBody<'a> {
 #[derive(Debug, Serialize)]
 pub(super) struct StoredStatusBody<'a> {
     wait: Option<&'a LockWait>,
+    /// Left out without a wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lock_flags: Option<&'a str>,
     candidates: Vec<CandidateBody<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     candidates_total: Option<u64>,
@@ -313,8 +316,9 @@ pub(super) struct StoredStatusBody<'a> {
 }
 
 impl<'a> StoredStatusBody<'a> {
-    pub(super) fn of(reading: &'a StoreReading, candidates: &'a [CandidateView]) -> Self {
+    pub(super) fn of(reading: &'a StoreReading, candidates: &'a [CandidateView], lock_flags: &'a str) -> Self {
         Self {
+            lock_flags: reading.wait.as_ref().map(|_| lock_flags),
             wait: reading.wait.as_ref(),
             candidates: candidates.iter().map(CandidateBody::of).collect(),
             candidates_total: if let LockState::Keys(keys) = &reading.lock {

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use clap::FromArgMatches as _;
 
 use super::{command, with_subcommand};
-use crate::input::{Faults, Flags as _, Setting, StoreEnvironment, VARIABLE_PREFIX};
+use crate::input::{Flags as _, Setting, VARIABLE_PREFIX};
 use crate::settings::{CommandFlags, RunFlags};
 use crate::stores::settings::StoreFlags;
 
@@ -50,23 +50,6 @@ impl RunningSidecar {
             return None;
         }
         <[Self; 1]>::try_from(Self::all(&[])).ok().map(|[sidecar]| sidecar)
-    }
-
-    /// A sidecar of the election that the command line names with its namespace, and without a store.
-    /// All such sidecars must have the same lock.
-    pub(super) fn of_election(given: &StoreFlags) -> Option<Self> {
-        let (name, namespace) = (given.lock.election.typed()?, given.lock.namespace.typed()?);
-        if given.of_stores().into_iter().any(Setting::is_typed) {
-            return None;
-        }
-        let with_lock = |it: Self| {
-            let lock = it.store.parse(&StoreEnvironment::read(), &mut Faults::default())?.description().clone();
-            let is_named = lock.election.name == name && lock.election.namespace == namespace;
-            is_named.then_some((it, lock))
-        };
-        let mut found = Self::all(&[]).into_iter().filter_map(with_lock);
-        let (first, lock) = found.next()?;
-        found.all(|(_, other)| other == lock).then_some(first)
     }
 
     /// Whether it was started with these flags.

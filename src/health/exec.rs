@@ -17,6 +17,9 @@ use super::probe_failure::{ProbeFailure, ensure_none_hangs};
 use crate::input::redacted_program;
 use crate::work::{SHELL, prepare_child};
 
+/// The exit code of a shell for a missing command. No output shows a probe's command, so a typo needs this hint.
+const NOT_FOUND: i32 = 127;
+
 /// Runs one command at a time. If a command hangs in the kernel, so that it cannot even be killed, no other one is
 /// started.
 #[derive(Debug, Default)]
@@ -47,6 +50,9 @@ impl CommandRunner {
         let ended = self.runs.join_next().await.expect("it was begun just now");
         match ended.map_err(io::Error::other).and_then(|ended| ended) {
             Ok(WaitStatus::Exited(_, 0)) => Ok(()),
+            Ok(WaitStatus::Exited(_, NOT_FOUND)) => Err(ProbeFailure::NotRunning(format!(
+                "the probe exited with {NOT_FOUND}, as for a command that is not found"
+            ))),
             Ok(WaitStatus::Exited(_, code)) => Err(ProbeFailure::NotRunning(format!("the probe exited with {code}"))),
             Ok(other) => Err(ProbeFailure::NotRunning(format!("the probe ended: {other:?}"))),
             Err(error) => Err(ProbeFailure::Unhealthy(format!("the probe cannot be waited for: {error}"))),

@@ -28,6 +28,7 @@ use crate::pod::PodLabelConfig;
 use crate::sidecar::Config;
 use crate::stores::contract::Store;
 use crate::stores::lease::LeaseByKubeconfig;
+use crate::stores::settings::StoreFlags;
 use crate::timings::StopTime;
 
 impl Config {
@@ -80,7 +81,9 @@ impl Config {
         let state_dir = parse_state_dir(&flags.state, &related, lock, faults);
 
         let candidate = candidate?;
+        let store_flags = StoreFlags { lock: flags.lock.clone(), cluster: flags.label.pod.cluster.clone() };
         let mut config = Self {
+            lock_flags: store_flags.of_lock(&lock?.election),
             election: ElectionConfig {
                 store: store?,
                 identity: candidate.identity,

@@ -20,6 +20,8 @@ use crate::work::WorkConfig;
 pub struct Config {
     /// The election and this candidate.
     pub election: ElectionConfig,
+    /// The flags with which a command in advice reaches the same lock.
+    pub lock_flags: String,
     /// Which candidate should lead.
     pub preference: Preference,
     /// The environment says that the pod is a Job's.

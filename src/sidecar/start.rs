@@ -68,7 +68,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let jobs = Jobs::of_sidecar(&*me.store, &me.identity);
     let locks = SidecarLocks::start(me, random()?, Arc::clone(&metrics));
     locks.client.set_health(config.app_health.is_none());
-    let reader = StoreReader::new(Arc::clone(&me.store), me.timings);
+    let reader = StoreReader::new(Arc::clone(&me.store), me.timings, config.lock_flags.clone());
     let clients = StoreClients { jobs, locks: locks.client.clone(), reader: Arc::clone(&reader) };
     let shared = Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), clients);
     shared.promises().inherit(&recovery);

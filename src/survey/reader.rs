@@ -12,7 +12,7 @@ use super::wait::LockWait;
 use crate::clock;
 use crate::election::RecordWait;
 use crate::input::HumanDuration;
-use crate::stores::contract::{ElectionName, LockHolder, LockState, Store, StoreError, Survey, Surveyor};
+use crate::stores::contract::{LockHolder, LockState, Store, StoreError, Survey, Surveyor};
 use crate::timings::Timings;
 
 /// For each server. A login to PostgreSQL and the read take about nine round trips.
@@ -26,6 +26,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct StoreReader {
     store: Arc<dyn Store>,
     pub(super) timings: Timings,
+    /// The flags with which a command in advice reaches the same lock.
+    pub lock_flags: String,
     surveyor: Mutex<Option<Box<dyn Surveyor>>>,
     used: Notify,
     /// What this sidecar's candidate waits for.
@@ -54,18 +56,15 @@ impl fmt::Debug for StoreReader {
 impl StoreReader {
     /// It opens nothing before the first read.
     #[must_use]
-    pub fn new(store: Arc<dyn Store>, timings: Timings) -> Arc<Self> {
+    pub fn new(store: Arc<dyn Store>, timings: Timings, lock_flags: String) -> Arc<Self> {
         Arc::new(Self {
             store,
             timings,
+            lock_flags,
             surveyor: Mutex::new(None),
             used: Notify::new(),
             own_wait: watch::Sender::new(None),
         })
-    }
-
-    pub(super) fn election(&self) -> &ElectionName {
-        &self.store.description().election
     }
 
     /// Reads the election.

@@ -48,7 +48,7 @@ pub fn blockage(lock: &LockState, kind: LockKind, timings: Timings) -> Option<St
         return NotLeading::of_record(record, kind, timings).map(|why| why.sentence());
     }
     let (why, key) = blocking_key(lock)?;
-    Some(format!("{}, then delete it with: etcdctl del {}", why.sentence(), shell_word(key)))
+    Some(format!("{}, then go on with: etcdctl del {}", why.sentence(), shell_word(key)))
 }
 
 fn blocking_key(lock: &LockState) -> Option<(NotLeading, &str)> {

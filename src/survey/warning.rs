@@ -43,7 +43,7 @@ pub async fn warn_of_long_waits<Never>(
         };
         let which = (wait.silence().map(|silence| silence.term), *reader.own_wait.borrow());
         if wait.remaining_s >= Some(LONG_WAIT_MIN.as_secs()) && reported.replace(which) != Some(which) {
-            warn!("{}", printable(&wait.sentences(&reader.election().flags()).join("; ")));
+            warn!("{}", printable(&wait.sentences(&reader.lock_flags).join("; ")));
             if let Some(pod) = &pod {
                 record_event(wait.sentences_with(wait.cause(), &pod.kubectl_exec(), "").join("; "));
             }

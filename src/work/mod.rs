@@ -139,7 +139,7 @@ impl ActiveWork {
         let state = if self.sequence.is_too_quick(now, outcome) {
             warn!(
                 "the command has exited with 0 within {}, which --restart always counts as a failure; if it is meant to \
-                 poll, add a sleep to it",
+                 poll, give it a loop with a sleep",
                 HumanDuration(SUCCESSFUL_RUN_MIN)
             );
             CommandState::Failed

@@ -69,8 +69,7 @@ fn starts() -> Vec<Row> {
             it.exec(&format!("--http {}", other.local_addr()?), WORK)?;
             it.keep(other);
             Ok(())
-        })
-        .limits(&[CheckOnlyWarns]),
+        }),
         row("the leader port's address is another machine's", BUT_QUEUE, |it| {
             it.exec(&format!("--leader-port {FOREIGN} --forward 1 --advertise 127.0.0.1"), WORK)
         }),
@@ -122,17 +121,14 @@ fn commands() -> Vec<Row> {
             it.exec(&format!("--restart always --command-health exec:false {QUICK_PROBES}"), "sleep 600")
         })
         .limits(&[HiddenFromStore]),
-        row("the hook fails on every replica", ALL, |it| it.both("--on-lead false"))
-            .limits(&[CheckOnlyWarns])
-            .covers(&["cooling_down"])
-            .in_ci(),
+        row("the hook fails on every replica", ALL, |it| it.both("--on-lead false")).covers(&["cooling_down"]).in_ci(),
         row("the hook fails on one replica", ALL, |it| {
             it.exec("--on-lead false", WORK)?;
             it.last()?.wait_for_log("the on-lead hook has failed")?;
             it.exec("--on-lead true", WORK)
         }),
         row("the hook hangs", ALL, |it| it.exec("--on-lead sleep_600 --hook-timeout 14s", WORK))
-            .limits(&[CheckOnlyWarns, HiddenFromStore])
+            .limits(&[HiddenFromStore])
             .covers(&["hook_failing"]),
     ]
 }

@@ -187,7 +187,7 @@ fn status_as_json_has_the_same_shape_wherever_it_comes_from() {
     assert_eq!(code, Some(0));
     let told: Value = serde_json::from_str(&out).expect("the output is JSON");
     // This server responds only to the first request.
-    let unchecked = told["notes"][0].as_str().filter(|note| note.contains("were not checked: "));
+    let unchecked = told["notes"][1].as_str().filter(|note| note.contains("were not checked: "));
     assert_eq!(
         told,
         json!({
@@ -199,7 +199,7 @@ fn status_as_json_has_the_same_shape_wherever_it_comes_from() {
                 "kind": "sidecar", "address": format!("http://{}", server.address), "identity": "web-1", "part": null,
                 "state": "standby", "etcd": "connected", "not_leading": "web-0 holds the lock",
             },
-            "notes": [unchecked],
+            "notes": ["it is not known whether the holder of the lock is alive", unchecked],
             "candidates": [
                 {"identity": "web-0", "role": "leader", "registered_at": "2999-01-01T00:00:00Z"},
                 {"identity": "web-1", "role": "heir", "registered_at": null},

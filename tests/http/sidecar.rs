@@ -171,7 +171,7 @@ impl Sidecar {
         let lock = ConfiguredEtcd::new(election, "/bellwether/default/web".parse().map_err(Error::msg)?, etcd);
         let jobs = Jobs::of_sidecar(&lock, &about.identity);
         let (locks, lock_driver) = start_locks(options.locks, &lock, &about)?;
-        let reader = StoreReader::new(Arc::new(lock), about.timings);
+        let reader = StoreReader::new(Arc::new(lock), about.timings, "--election web".into());
         let shared = Shared::new(
             about,
             clock,

@@ -168,14 +168,10 @@ mod slow {
         promoted.promote()?;
         let (mut options, first) = (store.sidecar(PROGRAM, "one"), store.postgres()?.url());
         options.arguments.iter_mut().filter(|it| **it == first).for_each(|url| *url = promoted.url());
-        let variable = ("BELLWETHER_IDENTITY", "after-a-failover");
-        let sidecar = Sidecar::start(
-            &options
-                .with(&["--lease-ttl=1h", "--keepalive-interval=16s", "--log-format=text"])
-                .with_env(variable.0, variable.1),
-        )?;
+        let sidecar =
+            Sidecar::start(&options.with(&["--lease-ttl=1h", "--keepalive-interval=2s", "--log-format=text"]))?;
         let advice = sidecar.wait_for_log("force-release")?;
-        ensure!(paste(&advice, &[variable])?.contains("The lock was released"));
+        ensure!(paste(&advice, &[])?.contains("The lock was released"));
         sidecar.wait_until_leading()?;
         ensure!(sidecar.metric("bellwether_lease_remaining_seconds")? > Some(600.0), "its lease was shortened");
         Ok(())

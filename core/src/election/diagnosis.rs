@@ -127,7 +127,7 @@ impl WorkStatus {
                     "nobody does the leader's work: the last worker has ended; see the application's log"
                 }
                 WorkerLoss::CommandFailing => {
-                    "nobody does the leader's work: the command keeps failing; see its output"
+                    "nobody does the leader's work: the command keeps failing; see its output and the sidecar's log"
                 }
                 WorkerLoss::HookFailing => {
                     "nobody does the leader's work: the on-lead hook has failed, and is being tried again; see its output"

@@ -179,8 +179,8 @@ impl NotLeading {
             ),
             Self::LockWithoutLease(holder) => {
                 format!(
-                    "the lock key has no lease (value: {holder}), so no candidate can lead until it is deleted; first make \
-                     sure that the program that wrote it does not act as leader"
+                    "the lock key has no lease (value: {holder}), so no candidate can lead until it is deleted with \
+                     etcdctl del; first make sure that the program that wrote it does not act as leader"
                 )
             }
             Self::LockFree => {

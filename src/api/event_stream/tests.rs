@@ -68,7 +68,7 @@ fn unused(info: &SidecarInfo) -> StoreClients {
     StoreClients {
         jobs: Jobs::of_sidecar(&store, &info.identity),
         locks: locks::start(store.claims(ClaimsUser::Sidecar), settings).0,
-        reader: StoreReader::new(Arc::new(store), info.timings),
+        reader: StoreReader::new(Arc::new(store), info.timings, String::new()),
     }
 }
 

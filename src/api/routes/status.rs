@@ -39,5 +39,5 @@ pub(super) async fn status(
 pub(super) async fn stored_status(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refusal> {
     let reading = shared.reader.read().await;
     let reading = reading.map_err(|error| Refusal::unavailable(format!("the lock cannot be read: {error}")))?;
-    Ok(json(StatusCode::OK, &StoredStatusBody::of(&reading, &reading.lock.candidates())))
+    Ok(json(StatusCode::OK, &StoredStatusBody::of(&reading, &reading.lock.candidates(), &shared.reader.lock_flags)))
 }

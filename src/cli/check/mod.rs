@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 
-use self::sidecar::OwnSidecar;
+use self::sidecar::SidecarAtAddress;
 use self::timings::Outlook;
 use super::exit::Exit;
 use super::output::print;
@@ -24,16 +24,12 @@ use crate::pod::{PodLabelConfig, check_label};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{CheckFlags, CommandFlags, RunFlags};
 use crate::sidecar::Config;
-use crate::stores::contract::{CheckRequest, Findings, Store, Topic};
+use crate::stores::contract::{CheckRequest, Findings, Store, Topic, Verdict};
 use crate::stores::kubernetes::ApiServerAccess;
-use crate::stores::settings::StoreFlags;
 use crate::timings::Timings;
 
 /// The usage line, with the command that makes it a check of `exec`.
 pub const USAGE: &str = "bellwether check [OPTIONS] [-- <COMMAND> [ARGUMENTS]…]";
-
-const FOR_EXEC: &str = "without a command, the settings are checked as those of bellwether run; to check bellwether exec, \
-                        add its command after --";
 
 /// The command line of `bellwether check`.
 #[derive(clap::Args, Clone, Debug)]
@@ -82,20 +78,18 @@ pub async fn run(
     };
     let me = &config.election;
     let request = me.check_request(timeout);
-    let own = OwnSidecar::find(&config).await;
+    let at_address = SidecarAtAddress::ask(&config).await;
     // Another process may have another PATH, and that one has started already.
     if running.is_none() {
-        found.0.extend(start::check(&config, own.is_some()).await.0);
+        found.0.extend(start::check(&config, at_address.as_ref()).await.0);
     }
-    let store_flags = StoreFlags { lock: run.lock.clone(), cluster: run.label.pod.cluster.clone() };
-    let lock_flags = store_flags.of_lock(&me.lock().election);
     let ((mut store, in_force), label, advertise, health) = tokio::join!(
-        check_store(&*me.store, &request, &lock_flags),
+        check_store(&*me.store, &request, &config.lock_flags),
         Box::pin(check_label(&config.pod_label, &request)),
         check_advertise(&config, timeout),
         Box::pin(check_application(config.app_health.as_ref())),
     );
-    if let Some(own) = own {
+    if let Some(own) = at_address.filter(|sidecar| sidecar.is_of(&config)) {
         let sidecars = RunningSidecar::all(&own_variables(flags));
         own.report(sidecars.iter().any(|sidecar| sidecar.has(run, command)), &mut store);
     }
@@ -135,14 +129,17 @@ fn command_if_given<'a>(run: &RunFlags, flags: &'a CommandFlags, found: &mut Fin
     }
     // The command of `exec` inherits its variables.
     let is_nested = ProcessEnvironment::read().has_term;
-    for flag in flags.settings().into_iter().filter(|flag| flag.is_typed() || (flag.is_set() && !is_nested)) {
-        match flag.origin() {
-            Some(variable) => found.warn(Topic::Settings, format!("{variable}: is not checked, because {FOR_EXEC}")),
-            None => found.fail(Topic::Settings, format!("{flag}: has no effect, because {FOR_EXEC}")),
-        }
-    }
+    let mut unchecked = flags.settings();
+    unchecked.retain(|flag| flag.is_typed() || (flag.is_set() && !is_nested));
+    let verdict = if unchecked.iter().any(|flag| flag.is_typed()) { Verdict::Failed } else { Verdict::Warning };
     if run.work.stop_timeout.is_set() && !run.work.on_lead.is_set() && !run.work.on_stand_down.is_set() {
-        found.warn(Topic::Settings, FOR_EXEC);
+        unchecked.push(&run.work.stop_timeout);
+    }
+    if !unchecked.is_empty() {
+        let names: Vec<_> =
+            unchecked.iter().map(|flag| flag.origin().map_or_else(|| flag.to_string(), ToString::to_string)).collect();
+        let advice = "only for bellwether exec; to check its settings, add its command after --";
+        found.add(verdict, Topic::Settings, format!("{}: {advice}", names.join(", ")));
     }
     None
 }

@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The fields of `/status` that are used here.
 #[derive(Deserialize)]
-pub(super) struct OwnSidecar {
+pub(super) struct SidecarAtAddress {
     election: String,
     identity: String,
     /// Of the leader.
@@ -30,17 +30,22 @@ pub(super) struct OwnSidecar {
     blocked: Option<String>,
 }
 
-impl OwnSidecar {
-    /// `None`: no sidecar with this election and identity responds at the first address of `--http`.
-    pub(super) async fn find(config: &Config) -> Option<Self> {
+impl SidecarAtAddress {
+    /// `None`: no sidecar responds at the first address of `--http`.
+    pub(super) async fn ask(config: &Config) -> Option<Self> {
         let address = match config.http.listen.first()? {
             HttpListen::Tcp(address) | HttpListen::TcpIfAvailable(address) => local(*address),
             HttpListen::Unix(path) => ApiAddress::Unix(path.clone()),
         };
         // Nothing acts on this response, so a release need not wait for it.
         let response = ask(&address, Method::GET, "/status?valid_for=0s", TIMEOUT).await.ok()?;
-        let (found, me): (Self, _) = (serde_json::from_str(&response.body).ok()?, &config.election);
-        (found.election == me.lock().election.to_string() && found.identity == me.identity.as_str()).then_some(found)
+        serde_json::from_str(&response.body).ok()
+    }
+
+    /// Whether it has the election and the identity of these settings.
+    pub(super) fn is_of(&self, config: &Config) -> bool {
+        let me = &config.election;
+        self.election == me.lock().election.to_string() && self.identity == me.identity.as_str()
     }
 
     /// Unless the checked flags are `its_own`, they may be the fix for its fault.
@@ -51,7 +56,10 @@ impl OwnSidecar {
             // Its reason would repeat the failure.
             _ if found.has_failed() => {}
             (Some(why), _, _) => found.add(verdict, Topic::Election, format!("the running sidecar cannot lead: {why}")),
-            (None, None, Some(why)) => found.add(verdict, Topic::Election, why),
+            // A replica whose hook keeps failing does not lead for most of the time.
+            (None, not_leading, Some(why)) if not_leading.is_none() || self.name.is_empty() => {
+                found.add(verdict, Topic::Election, why);
+            }
             (None, Some(why), _) if self.name.is_empty() => {
                 found.warn(Topic::Election, format!("the running sidecar knows no leader, and does not lead: {why}"));
             }

@@ -1,22 +1,37 @@
 //! Tests what a sidecar needs from its machine to start: its addresses, its state directory and its command.
 
 use std::io::ErrorKind;
+use std::time::Duration;
 
+use tokio::time::sleep;
+
+use super::sidecar::SidecarAtAddress;
 use crate::api::{HttpError, HttpListen, try_address};
 use crate::cli::exec::find_program;
 use crate::sidecar::Config;
 use crate::sidecar::state_dir::{StateDirError, try_folder};
 use crate::stores::contract::{Findings, Topic, Verdict};
 
-/// A service manager can create a directory, give a capability, or stop the process that has an address. This command
-/// sees none of that, so such faults are warnings. `is_running`: the sidecar of this replica has its addresses already.
-pub(super) async fn check(config: &Config, is_running: bool) -> Findings {
+/// A sidecar waits as long for an address that is in use.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// A service manager can create a directory, give a capability, or stop the sidecar that has an address. This command
+/// sees none of that, so such faults are warnings.
+pub(super) async fn check(config: &Config, sidecar: Option<&SidecarAtAddress>) -> Findings {
     let mut found = Findings::default();
+    let is_running = sidecar.is_some_and(|sidecar| sidecar.is_of(config));
     for (flag, address) in addresses(config) {
         let Err(error) = try_address(&address, flag).await else { continue };
         let kind = if let HttpError::Bind { source, .. } = &error { Some(source.kind()) } else { None };
         match kind {
             Some(ErrorKind::AddrInUse | ErrorKind::PermissionDenied) if is_running => {}
+            Some(ErrorKind::AddrInUse) if sidecar.is_none() && flag == "--http" => {
+                // Another check may have had the address for a moment.
+                sleep(RETRY_DELAY).await;
+                if let Err(error) = try_address(&address, flag).await {
+                    found.fail(Topic::Start, error);
+                }
+            }
             Some(ErrorKind::AddrInUse | ErrorKind::PermissionDenied | ErrorKind::NotFound) => {
                 found.warn(Topic::Start, error);
             }

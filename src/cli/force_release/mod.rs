@@ -58,8 +58,7 @@ impl From<StoreError> for Refusal {
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &ForceReleaseFlags) -> Result<Exit, Vec<ConfigFault>> {
-    let sidecar = RunningSidecar::unless(&flags.store).or_else(|| RunningSidecar::of_election(&flags.store));
-    let store = sidecar.map_or_else(|| flags.store.clone(), |sidecar| sidecar.store);
+    let store = RunningSidecar::unless(&flags.store).map_or_else(|| flags.store.clone(), |sidecar| sidecar.store);
     let mut config = ForceReleaseConfig::parse(&ForceReleaseFlags { store, ..flags.clone() })?;
     let of_sidecars = interval_of_sidecars(&config.store.description().election.name, stated_interval);
     config.renewal_interval_min = config.renewal_interval_min.max(of_sidecars);

@@ -169,6 +169,8 @@ impl SidecarStatus {
 #[derive(Deserialize)]
 struct StoredStatus {
     wait: Option<LockWait>,
+    /// Left out without a wait, and by older versions.
+    lock_flags: Option<String>,
     candidates: Vec<SidecarCandidate>,
     candidates_total: Option<u64>,
     deputy: Option<DeputyBody>,
@@ -197,7 +199,7 @@ fn report_with_stored(address: &ApiAddress, mut body: SidecarStatus, stored: Sto
     }
     let mut report = StatusReport { warnings: stored.warnings, ..report(address, body, LeaderEvidence::Renewing) };
     if let Some(wait) = stored.wait.filter(|_| !leads) {
-        report.add_wait(wait, &election.flags());
+        report.add_wait(wait, &stored.lock_flags.unwrap_or_else(|| election.flags()));
     }
     report
 }
@@ -323,9 +325,9 @@ fn notes(body: &SidecarStatus, line: ListState<'_>, evidence: LeaderEvidence) ->
              with: bellwether resign --to {}",
             shell_word(&standby.identity)
         )),
-        (LeaderEvidence::Itself(_), _) => WorkStatus::of(evidence).reason().map(str::to_owned),
-        // The line of the leader says it, or the note about the store.
-        (LeaderEvidence::Renewing | LeaderEvidence::Unchecked | LeaderEvidence::Silent | LeaderEvidence::Nobody | LeaderEvidence::Unseen, _) => None,
+        (LeaderEvidence::Itself(_) | LeaderEvidence::Unchecked, _) => WorkStatus::of(evidence).reason().map(str::to_owned),
+        // The line of the leader says it.
+        (LeaderEvidence::Renewing | LeaderEvidence::Silent | LeaderEvidence::Nobody | LeaderEvidence::Unseen, _) => None,
     });
     notes.extend(body.endpoints.iter().filter_map(endpoint_note));
     notes

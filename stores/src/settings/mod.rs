@@ -140,7 +140,7 @@ impl StoreFlags {
     }
 
     /// The flags with which another command reaches the lock of this election, as words for a shell. Variables are left
-    /// out, because the same shell has them too.
+    /// out, because they can contain a password.
     pub fn of_lock(&self, election: &ElectionName) -> String {
         let typed = self.of_stores().into_iter().filter(|flag| flag.is_typed());
         let typed = typed.flat_map(|flag| flag.texts().map(move |text| format!(" {flag} {}", shell_word(text))));

@@ -67,7 +67,7 @@ impl Leadership {
     pub(in crate::election) fn worker(&self) -> Worker {
         if self.command.keeps_failing() {
             Worker::Lost(WorkerLoss::CommandFailing)
-        } else if self.hook.has_failed() && self.lead().is_some() {
+        } else if self.hook.has_failed() {
             Worker::Lost(WorkerLoss::HookFailing)
         } else {
             self.worker.worker()
