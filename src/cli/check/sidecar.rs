@@ -13,7 +13,7 @@ use crate::health::HostPort;
 use crate::settings::ApiAddress;
 use crate::sidecar::Config;
 use crate::stores::contract::{Findings, Topic, Verdict};
-use crate::workers::Worker;
+use crate::workers::{Worker, WorkerLoss};
 
 /// A sidecar responds from memory. Another program on its address may never respond.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -51,7 +51,8 @@ impl SidecarAtAddress {
     /// Unless the checked flags are `its_own`, they may be the fix for its fault.
     pub(super) fn report(&self, its_own: bool, found: &mut Findings) {
         let verdict = if its_own { Verdict::Failed } else { Verdict::Warning };
-        let own_work = WorkStatus::of(LeaderEvidence::Itself(Worker::named(self.worker.as_deref())));
+        let worker = Worker::named(self.worker.as_deref());
+        let own_work = WorkStatus::of(LeaderEvidence::Itself(worker));
         match (&self.blocked, &self.not_leading, own_work.reason()) {
             // Its reason would repeat the failure.
             _ if found.has_failed() => {}
@@ -62,6 +63,9 @@ impl SidecarAtAddress {
             }
             (None, Some(why), _) if self.name.is_empty() => {
                 found.warn(Topic::Election, format!("the running sidecar knows no leader, and does not lead: {why}"));
+            }
+            (None, _, _) if worker == Worker::Lost(WorkerLoss::HookFailing) => {
+                found.warn(Topic::Election, "the on-lead hook of the running sidecar has failed in its last term");
             }
             (None, _, _) => {}
         }
