@@ -215,7 +215,9 @@ fn seconds_until_the_next_try(scene: &mut CandidateTest) -> u64 {
     scene.answer_all();
     let released = scene.now().boot;
     while !scene.leads() {
+        assert!(scene.now().boot.since(released) < Duration::from_mins(1), "it does not try again");
         scene.live(MILLI * 50);
+        assert_eq!(scene.view().worker, Worker::Lost(WorkerLoss::HookFailing), "the pause must not hide the failure");
     }
     scene.now().boot.since(released).as_secs()
 }
@@ -227,7 +229,6 @@ fn the_pause_after_a_failed_hook_doubles_until_the_hook_succeeds() {
     let pauses = [1, 2, 4, 8, 16, 30, 30];
     // A cool-down adds a second in which other candidates may claim the lock.
     assert!(waits.iter().zip(pauses).all(|(wait, pause)| (pause..=pause + 1).contains(wait)), "{waits:?}");
-    assert_eq!(scene.view().worker, Worker::Lost(WorkerLoss::HookFailing));
     scene.event(Event::HookSucceeded);
     assert_eq!(scene.view().worker, Worker::Unknown);
     assert_eq!(seconds_until_the_next_try(&mut scene), waits[0]);
