@@ -1,15 +1,21 @@
 import { Worker } from "node:worker_threads";
 import { readAddress } from "./settings.js";
 
-/** The start of a thread and one request. A sidecar that hangs must not delay the exit for longer. */
-const TIMEOUT = 2000;
+/** A sidecar that hangs must not delay the exit for longer. */
+const REQUEST_TIMEOUT = 2000;
+/** This includes the start of the thread, which takes seconds on a busy machine or under a low CPU limit. */
+const THREAD_TIMEOUT = 20_000;
+/** The thread stores an HTTP status or one of these. */
+const [WAITING, NO_RESPONSE, NO_SIDECAR] = [0, 1, 2];
 const BAD_REQUEST = 400;
 /** It is a text, because a bundler would leave a file of its own behind. */
 const THREAD = `
 const { request, status } = require("node:worker_threads").workerData;
-const end = (code) => { Atomics.store(status, 0, code); Atomics.notify(status, 0); };
-new (require("node:http").ClientRequest)({ ...request, agent: false }, (it) => end(it.statusCode))
-  .on("error", () => end(1))
+const end = (code) => { Atomics.compareExchange(status, 0, ${WAITING}, code); Atomics.notify(status, 0); };
+const options = { ...request, agent: false, timeout: ${REQUEST_TIMEOUT} };
+new (require("node:http").ClientRequest)(options, (it) => end(it.statusCode))
+  .on("timeout", () => setImmediate(end, ${NO_RESPONSE}))
+  .on("error", () => end(${NO_SIDECAR}))
   .end();
 `;
 
@@ -44,6 +50,9 @@ function report(call) {
   } catch (error) {
     return call.warn(`no thread can tell the sidecar of the exit (${error}), so ${effect}; run bellwether resign`);
   }
-  Atomics.wait(status, 0, 0, TIMEOUT);
+  Atomics.wait(status, 0, WAITING, THREAD_TIMEOUT);
+  if (status[0] === WAITING || status[0] === NO_RESPONSE) {
+    call.warn(`the report of the exit to ${call.api} has timed out, so ${effect}; run bellwether resign`);
+  }
   if (status[0] === BAD_REQUEST) call.warn(`the sidecar at ${call.api} does not know exited, so ${effect}; upgrade it`);
 }
