@@ -75,9 +75,9 @@ async fn delete_all(store: &LockStore, lock: Lock) -> Result<()> {
     let value_of = |flag| store.arguments().into_iter().skip_while(|it| *it != flag).nth(1).context(flag);
     match lock {
         Lock::Postgres => {
-            store
-                .postgres()?
-                .sql("DROP SCHEMA public CASCADE; CREATE SCHEMA public; GRANT ALL ON SCHEMA public TO PUBLIC")?;
+            // A waiter would exit if it saw the new schema without the permission.
+            let anew = "DROP SCHEMA public CASCADE; CREATE SCHEMA public; GRANT ALL ON SCHEMA public TO PUBLIC";
+            store.postgres()?.sql(&format!("BEGIN; {anew}; COMMIT"))?;
         }
         Lock::Etcd => {
             store.etcd()?.any_client().await?.delete("/bellwether/", Some(DeleteOptions::new().with_prefix())).await?;
