@@ -10,6 +10,7 @@ use super::cluster::Cluster;
 use super::endpoint::Endpoint;
 use super::error::{from_client_error, is_no_leader, store_error};
 use super::keys::ElectionKeys;
+use super::one_store::foreign_by_lease;
 use super::probe::probe;
 use super::session::Session;
 use super::version::known_problem;
@@ -37,12 +38,14 @@ pub(super) async fn servers(cluster: &Cluster, key: &LockKeyName, request: &Chec
     if let Some((first, cluster)) = clusters.next()
         && let Some((other, _)) = clusters.find(|(_, other)| *other != cluster)
     {
-        found.fail(
-            Topic::Connection,
-            format!("{first} and {other} belong to different etcd clusters; correct {ENDPOINTS}"),
-        );
+        add_two_clusters(first, other, &mut found);
     }
     found
+}
+
+fn add_two_clusters(first: &str, other: &str, found: &mut Findings) {
+    found
+        .fail(Topic::Connection, format!("{first} and {other} belong to different etcd clusters; correct {ENDPOINTS}"));
 }
 
 async fn try_member(
@@ -146,6 +149,10 @@ async fn try_access(cluster: &Cluster, key: &LockKeyName, request: &CheckRequest
     found.pass(Topic::Read, format!("may read {lock} and its candidates"));
     if request.part == Participation::Observer {
         return Some(());
+    }
+    // A candidate finds this only when it joins, and the ids of two clusters are often equal.
+    if let Some(other) = foreign_by_lease(&endpoints, endpoint).await {
+        add_two_clusters(endpoint.url(), other.url(), found);
     }
     if let Body::Observed { vetoes, candidates, .. } = observed.body {
         let without_lease = candidates.iter().filter(|it| it.lease.is_none());

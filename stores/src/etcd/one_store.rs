@@ -3,10 +3,11 @@
 //! Ids prove nothing: all etcds with default flags have the same ones. So a new key, the mark, is written through one
 //! endpoint and read from the others. The reads are linearizable, so a member that lags cannot miss it.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bellwether_core::response_time::response_limit;
-use etcd_client::PutOptions;
+use etcd_client::{LeaseGrantOptions, PutOptions};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
@@ -46,6 +47,35 @@ pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Re
         return Err(call_error(CallErrorKind::Timeout, "the comparison of the endpoints took too long"));
     }
     Ok(foreign)
+}
+
+/// The same for a test, which must change no key: a lease takes the place of the mark. etcd's leader responds to the
+/// question about a lease, so a member that lags does not matter.
+pub(super) async fn foreign_by_lease<'a>(endpoints: &'a [Arc<Endpoint>], first: &Endpoint) -> Option<&'a Endpoint> {
+    if endpoints.len() < 2 {
+        return None;
+    }
+    let id = (random() >> 1).cast_signed();
+    let options = || Some(LeaseGrantOptions::new().with_id(id));
+    call_at(first, |mut client| async move { client.lease_grant(MARK_TTL_SECONDS, options()).await }).await.ok()?;
+    let ask = |other: &'a Arc<Endpoint>| async move {
+        let lease = call_at(other, |mut client| async move { client.lease_time_to_live(id, None).await }).await;
+        (&**other, lease.map(|lease| lease.ttl() >= 0))
+    };
+    let mut responses: FuturesUnordered<_> = endpoints.iter().filter(|it| it.url() != first.url()).map(ask).collect();
+    let (mut with_lease, mut foreign) = (1, None);
+    while with_lease * 2 <= endpoints.len()
+        && let Some((other, has_lease)) = responses.next().await
+    {
+        match has_lease {
+            Ok(true) => with_lease += 1,
+            Ok(false) => foreign = Some(other),
+            Err(_down) => {}
+        }
+    }
+    // This fails if the lease has expired meanwhile.
+    call_at(first, |mut client| async move { client.lease_revoke(id).await }).await.ok()?;
+    foreign
 }
 
 /// The message for a foreign endpoint.
