@@ -1629,7 +1629,7 @@ paths:
         - name: gate
           in: query
           description: >-
-            With `rollout`, a new pod is not ready while its sidecar cannot use the store and an older pod leads. The request waits up to
+            With `rollout`, a new pod is not ready while its sidecar could not lead and an older pod leads. The request waits up to
             3 seconds for the decision. Once the probe has passed, it always passes. Sidecars before 0.5.0 ignore this parameter.
           schema:
             type: string

@@ -50,6 +50,8 @@ spec:
   template:
     metadata:
       labels: {bellwether.dev/election: singleton}
+      # Otherwise the emptyDir keeps the cluster autoscaler from removing the node.
+      annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: bellwether-binary}
     spec:
       serviceAccountName: singleton
       # Keep it 5 seconds above --drain-timeout.

@@ -273,7 +273,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
           readinessProbe:
-            # It stops a rollout whose pods cannot use the store. Standbys pass it, too.
+            # It stops a rollout whose pods could not lead. Standbys pass it, too.
             httpGet:
               path: /readyz?gate=rollout
               port: telemetry

@@ -1,7 +1,10 @@
 """Writes the charts' values, their schemas and docs/values.md, so that a value and its description are written by hand only once.
 
 The library's values.schema.json gets its descriptions from the comments in its values.yaml. A value that it lacks is added with
-the type of the default. Patterns and other limits are written by hand, and stay.
+the type of the default, and every value may be null. Limits are written by hand, and stay. So is the `form` of a text, which names an
+entry of templates/_forms.tpl.
+
+Templates can read neither file, so each chart's templates/_value_rules.tpl has the defaults and the forms again.
 
 The application chart's values.yaml and values.schema.json are the library's, merged with its values.own.*. The page
 has one table for both charts.
@@ -9,7 +12,7 @@ has one table for both charts.
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -43,6 +46,18 @@ The descriptions use these terms, and [the glossary](glossary.md) explains the o
   for `timings.failoverTime`. If leader and deputy fail together, the other replicas must wait for `timings.leaseTtl`.
 * [*Named locks*](named-locks.md) are distributed locks for your application, and [*shards*](shards.md) divide its work among replicas.
 
+A value that is `null`, or a key with nothing after it, counts as not set. A list is then empty, and any other value has its default. An
+entry of a map that is `null`, such as a label or `sidecar.resources.limits`, is left out. These values are exceptions:
+
+* `null` turns off {switches}.
+* `null` removes the default of {removed}.
+* `null` turns off {beside} if you set the `name` beside it.
+* A field that is `null` in {kept} removes what the chart would set there.
+* `null` sets `workload.podManagementPolicy` to `OrderedReady`, the default of Kubernetes.
+* `null` gives `networkPolicy.apiServerPorts` and `networkPolicy.postgresPorts` their defaults, because they cannot be empty.
+
+Helm 4 ignores a `null` for a subchart in the parent chart's own `values.yaml`, so the default applies there. Write `false` or `[]` instead.
+
 Both charts also read two global values. `global.imageRegistry` is the registry for the charts' own images, unless you set a registry for
 an image. It never applies to your containers. `global.imagePullSecrets` adds image pull Secrets to all pods.
 """
@@ -68,6 +83,24 @@ SECTIONS = {
 LONGEST_DEFAULT = 30
 # Helm adds these to the values, so only the schemas have them.
 HELMS_OWN = ("global", "bellwether-lib", "enabled")
+# Null means something else than the default for these values, because releases depend on that.
+SWITCHES = {
+    "admissionPolicy.enabled": False,
+    "appHealth.target": "",
+    "podDisruptionBudget.enabled": False,
+    "rbac.create": False,
+    "service.headless.publishNotReadyAddresses": False,
+    "service.leader.enabled": False,
+    "stateDir.enabled": False,
+}
+REMOVED = (
+    "replicas", "etcd.trial.resources", "metrics.dashboard.labels",
+    "sidecar.resources", "sidecar.securityContext", "sidecar.startupProbe", "sidecar.livenessProbe",
+)
+SWITCHES_BESIDE_A_NAME = ("serviceAccount.create", "service.headless.enabled")
+# `podAntiAffinity: null` turns the chart's own rule off. `rollingUpdate: null` tells the API server to remove that field. A null in the
+# two other maps removes a field that the chart would set.
+KEEP_NULLS = ("affinity", "workload.strategy", "extraPodSpec", "service.leader.extraSpec")
 TYPES = {bool: "boolean", int: "integer", str: "string", list: "array", dict: "object"}
 
 
@@ -152,13 +185,71 @@ def completed(group: Any, values: dict[str, Entry]) -> Any:
     return group | {"properties": properties}
 
 
+def nullable(schema: Any, allows_null: bool = False) -> Any:
+    """Helm leaves a null in the values unless it has a default to delete. Items of lists and their required fields cannot be null."""
+    schema = dict(schema)
+    if allows_null and "enum" in schema:
+        schema["enum"] = [*dict.fromkeys([*schema["enum"], None])]
+    elif allows_null:
+        schema["type"] = [*dict.fromkeys([*([schema["type"]] if isinstance(schema["type"], str) else schema["type"]), "null"])]
+    if "properties" in schema:
+        schema["properties"] = {key: nullable(part, key not in schema.get("required", [])) for key, part in schema["properties"].items()}
+    for key in ("items", "additionalProperties"):
+        if isinstance(schema.get(key), dict):
+            schema[key] = nullable(schema[key], key != "items")
+    return schema
+
+
+def rules(group: Any, values: dict[str, Entry], prefix: str = "") -> Any:
+    """What the template bellwether.completeGroup needs. A key has either a `group` with further keys, or a `default` and maybe these:
+
+    ifNull      what null means, if not the default
+    beside      the key of the same group without which `ifNull` does not apply
+    keepsNulls  true for a map whose fields may stay null
+    form        the form of the text, or of each item
+    """
+    found: Any = {}
+    for key, entry in values.items():
+        schema, path = group["properties"][key], prefix + key
+        if entry.description() is None:
+            found[key] = {"group": rules(schema, entry.children(), f"{path}.")}
+            continue
+        default = entry.default()
+        # A list that is null is empty, if it may be.
+        rule = found[key] = {"default": [] if isinstance(default, list) and "minItems" not in schema else default}
+        if path in SWITCHES:
+            rule["ifNull"] = SWITCHES[path]
+        elif path in REMOVED:
+            rule["ifNull"] = None
+        elif path == "workload.podManagementPolicy":
+            # The field is immutable, and releases with null have got Kubernetes' default.
+            rule["ifNull"] = "OrderedReady"
+        elif path in SWITCHES_BESIDE_A_NAME:
+            rule |= {"ifNull": False, "beside": "name"}
+        if path in KEEP_NULLS:
+            rule["keepsNulls"] = True
+        if form := schema.get("items", schema).get("form"):
+            rule["form"] = form
+    return found
+
+
+def write_rules(chart: Path, template: str, schema: Any, values: dict[str, Entry]) -> None:
+    lines = ",\n".join(f'"{key}": {json.dumps(rule)}' for key, rule in rules(schema, values).items())
+    header = "{{/* `make generate` writes this file from values.yaml and values.schema.json. Do not edit it. */}}\n"
+    define = '{{- define "' + template + '" -}}\n'
+    (chart / "templates/_value_rules.tpl").write_text(header + define + "{\n" + lines + "\n}\n{{- end }}\n")
+
+
 def write_schema(chart: Path, schema: Any, values: dict[str, Entry]) -> Any:
     helms_own = {key: schema["properties"][key] for key in HELMS_OWN if key in schema["properties"]}
     schema = completed(schema, values)
     schema["properties"] |= helms_own
     # The long part comes last.
     schema["properties"] = schema.pop("properties")
-    (chart / "values.schema.json").write_text(json.dumps(schema, indent=2, ensure_ascii=False) + "\n")
+    text = json.dumps(nullable(schema), indent=2, ensure_ascii=False)
+    # A list of types or of choices fits on one line.
+    text = re.sub(r"\[\n[^][{}]*\]", lambda found: json.dumps(json.loads(found[0])), text)
+    (chart / "values.schema.json").write_text(text + "\n")
     return schema
 
 
@@ -176,6 +267,11 @@ def default_cell(default: Any) -> str:
     return "…" if isinstance(default, list | dict) and len(text) > LONGEST_DEFAULT else f"`{text}`"
 
 
+def listed(paths: Iterable[str]) -> str:
+    *others, last = (f"`{path}`" for path in paths)
+    return f"{', '.join(others)} and {last}"
+
+
 def page(application: dict[str, Entry], library: dict[str, Entry]) -> str:
     """The charts have the same defaults (see `merged`), but an empty value can mean something else in the library."""
     theirs = dict(described(library))
@@ -188,7 +284,8 @@ def page(application: dict[str, Entry], library: dict[str, Entry]) -> str:
             description += f". **In the library:** {other}"
         cells = [f"`{key}`" if key in theirs else f"`{key}`†", default_cell(entry.default()), description]
         rows.append("| " + " | ".join(cell.replace("|", r"\|") for cell in cells) + " |\n")
-    return PAGE_HEADER + "".join(rows)
+    exceptions: Any = {"switches": SWITCHES, "removed": REMOVED, "beside": SWITCHES_BESIDE_A_NAME, "kept": KEEP_NULLS}
+    return PAGE_HEADER.format(**{name: listed(paths) for name, paths in exceptions.items()}) + "".join(rows)
 
 
 def write(root: Path) -> None:
@@ -200,5 +297,7 @@ def write(root: Path) -> None:
     rest = {key: entry for key, entry in merged(theirs, own).items() if key in theirs}
     (application / "values.yaml").write_text("".join([HEADER, *as_lines(first), "\n", *as_lines(rest)]))
     own_schema = json.loads((application / "values.own.schema.json").read_text())
-    write_schema(application, merged_schema(schema, own_schema) | {"title": own_schema["title"]}, first | rest)
+    own_schema = write_schema(application, merged_schema(schema, own_schema) | {"title": own_schema["title"]}, first | rest)
+    write_rules(library, "bellwether.valueRules", schema, theirs)
+    write_rules(application, "bellwether.app.valueRules", own_schema, first | rest)
     (root / PAGE).write_text(page(first | rest, theirs))

@@ -11,12 +11,14 @@ import sys
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import cache
 from itertools import product
 from pathlib import Path
 from typing import Any
 
 import chart_monitoring
 import chart_values
+import lint_charts_nulls
 import yaml
 from validate_manifests import validate
 
@@ -153,6 +155,56 @@ def not_refused(chart: Path, arguments: str, *parts: str) -> Findings:
             yield f"{helm} refuses {arguments}, but does not say {missing}: {done.stderr}"
 
 
+def timings_differ(chart: Path, case: Any) -> Findings:
+    """Takes a case of charts/checks/timings.yaml."""
+    values = [f"{group}.{key}={time}" for group in ("timings", "appHealth") for key, time in case.get(group, {}).items()]
+    values += [f"lock.kind={case.get('lock', 'etcd')}", "appHealth.target=" + ("tcp://localhost:1" if "appHealth" in case else "pod")]
+    if case.get("exec"):
+        values.append("exec.container=poller")
+    if time := case.get("stopTimeout"):
+        values.append(f"sidecar.extraArgs[0]=--stop-timeout={time}")
+    arguments = f"--set={','.join(values)}"
+    if refusal := case.get("refused"):
+        return not_refused(chart, arguments, refusal["chart"])
+    return fails(HELM, "template", "demo", chart, "--kube-version=1.27.0", arguments)
+
+
+def nulls_differ(charts: Path, folder: Path) -> Findings:
+    """Helm treats null differently in the values of a chart, in those of a subchart, and in the values.yaml of a subchart's parent."""
+    def umbrella(name: str, values: Any) -> Path:
+        """Its subcharts are the application chart and a user of the library."""
+        shutil.copytree(charts / "bellwether", folder / name / "charts/bellwether")
+        shutil.copytree(charts / EXAMPLE, folder / name / "charts/shop")
+        (folder / name / "charts/shop/values.yaml").write_text("{replicas: 3, image: shop}")
+        subcharts = [{"name": subchart, "version": "*"} for subchart in ("bellwether", "shop")]
+        (folder / name / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "all", "version": "1.0.0", "dependencies": subcharts}))
+        (folder / name / "values.yaml").write_text(json.dumps(values))
+        return folder / name
+
+    @cache
+    def rendered(helm: str, chart: Path, values: str) -> subprocess.CompletedProcess[str]:
+        with tempfile.NamedTemporaryFile("w", buffering=1) as file:
+            print(values, file=file)
+            return run(helm, "template", "demo", chart, f"--kube-version={NEWEST}", f"--values={file.name}")
+
+    def compare(helm: str, name: str, chart: Path, nulls: Any, plain_chart: Path, plain: Any) -> Findings:
+        runs = [rendered(HELM, plain_chart, json.dumps(plain)), rendered(helm, chart, json.dumps(nulls))]
+        errors = [done.stderr for done in runs if done.returncode]
+        return [f"{helm}, {name}: {line}" for line in errors or differences(runs[0].stdout, runs[1].stdout)]
+
+    chart, bare = charts / "bellwether", umbrella("bare", {})
+    cases: list[tuple[Any, ...]] = []
+    for name, nulls, plain in lint_charts_nulls.cases(chart):
+        all_nulls, all_plain = (lint_charts_nulls.of_subcharts(values, charts / "bellwether-lib") for values in (nulls, plain))
+        parent = umbrella(name, all_nulls)
+        for helm in HELMS:
+            # Helm 4 drops the nulls in the parent's values.yaml before they can delete a default.
+            of_parent = lint_charts_nulls.without_nulls(all_nulls) if helm == HELM else all_plain
+            cases += [(helm, name, chart, nulls, chart, plain), (helm, f"{name} of subcharts", bare, all_nulls, bare, all_plain),
+                      (helm, f"{name} in the parent", parent, {}, bare, of_parent)]
+    return in_parallel(compare, cases)
+
+
 def unknown_values_pass(chart: Path) -> Findings:
     properties = json.loads((chart / "values.schema.json").read_text())["properties"]
     keys = ["unknown", *(f"{key}.unknown_{key}" for key, schema in properties.items() if "properties" in schema)]
@@ -162,13 +214,13 @@ def unknown_values_pass(chart: Path) -> Findings:
 
 def schema_faults(schema: Any, path: str) -> Findings:
     """Every object that names its fields must refuse other fields. Elements of lists are exempt: they are Kubernetes' own types
-    (containers, volumes), which are checked after rendering. Every pattern must be a regular expression."""
+    (containers, volumes), which are checked after rendering. Helm's refusal for a pattern shows only the regular expression."""
     if isinstance(schema, dict):
         is_exempt = {"items", "if", "then", "else"} & set(path.split("/"))
         if isinstance(schema.get("properties"), dict) and not is_exempt and schema.get("additionalProperties") is not False:
             yield f"{path} lets unknown keys pass"
         if isinstance(schema.get("pattern"), str):
-            re.compile(schema["pattern"])
+            yield f"{path} has a pattern: name a `form` of bellwether-lib/templates/_forms.tpl instead"
     for key, part in schema.items() if isinstance(schema, dict) else enumerate(schema):
         if isinstance(part, dict | list):
             yield from schema_faults(part, f"{path}/{key}")
@@ -282,6 +334,9 @@ def all_checks(work: Path) -> Iterator[tuple[str, Findings]]:
     yield "charts: messages name only values that exist", unknown_names(charts)
     refusals = [(chart, case["arguments"], case["message"]) for case in load(charts / "checks/refusals.yaml")]
     yield "charts: wrong values are refused", in_parallel(not_refused, refusals)
+    timings = [(chart, case) for case in load(charts / "checks/timings.yaml")]
+    yield "charts: the same timings are refused as by the program", in_parallel(timings_differ, timings)
+    yield "charts: null means unset", nulls_differ(charts, work / "nulls")
     yield "charts: Helm 3 and 4 render the same", render_all(charts, rendered)
     yield "rendered: shapes", wrong_shapes(rendered, load(charts / "checks/shapes.yaml"))
     for cluster, (version, _) in CLUSTERS.items():

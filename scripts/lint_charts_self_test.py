@@ -135,6 +135,7 @@ def charts(work: Path) -> Iterator[tuple[str, Findings]]:
     yield "advice for a value that does not exist", missed(lint.unknown_names(chart.parent), "etcd.auth.name")
     yield "a difference between the Helms", missed(lint.differences("a: 1\n", "a: 2\n"), "-a: 1")
     yield "a schema with a hole", missed(lint.schema_faults({"properties": {}}, ""), "lets unknown keys pass")
+    yield "a schema with a pattern", missed(lint.schema_faults({"pattern": "a"}, ""), "has a pattern")
     chart = lint.copy_sources(work / "open") / "charts/bellwether"
     written(chart / "values.schema.json", '{"properties": {}}')
     yield "a chart that accepts any value", missed(lint.unknown_values_pass(chart), "accepts --set unknown")

@@ -195,9 +195,9 @@ image:
   # The chart's own registry is used only with the default `repository`. A chart from a clone has no registry, so build and push the image
   # yourself: docs/install.md#your-own-image.
   registry: ""
-  # -- Repository of the sidecar image
+  # -- Repository of the sidecar image. It may begin with a registry, as in `registry.example.com:5000/bellwether`
   repository: bellwether
-  # -- Tag of the sidecar image. Default: the Bellwether version that the chart was made for
+  # -- Tag of the sidecar image, optionally followed by `@` and a digest. Default: the Bellwether version that the chart was made for
   tag: ""
   # -- Digest of the sidecar image (`sha256:…`). Overrides the tag
   digest: ""
@@ -402,7 +402,8 @@ heartbeat:
 # The role label marks the leader's pod. It is only for routing traffic, and does not stop a former leader from acting.
 label:
   # -- Label each pod with its role, leader or standby. If false, a Service can reach the leader only with `leaderPort.enabled`
-  # If this is false and the store is not a Lease, the chart creates no API token, Role or admission policy.
+  # If this is false and the store is not a Lease, the chart creates no API token, Role or admission policy. The default health check
+  # then checks nothing: see `appHealth.target`.
   enabled: true
   # -- Tool whose role label key and values to use: `bellwether`, `leader-labeler`, `leader-elector`, `patroni`, `spilo` or `vault`
   preset: bellwether
@@ -439,7 +440,8 @@ appHealth:
   # ready pods are preferred as the next leader. `pod?prefer-ready=false` turns that preference off. With `pod?ready=true`, only a pod
   # whose containers are ready can lead. Join both options with `&`.
   # `pod` needs an API token, which the sidecar gets with `label.enabled` or `lock.kind: lease`. If neither is set, or with
-  # `election.neverLead`, the default `pod` checks nothing.
+  # `election.neverLead`, the default `pod` checks nothing. With `containers` or any option, as in `pod?prefer-ready=true`, the sidecar
+  # always gets a token, and a Role that can read pods.
   # To probe the application, use `http://localhost:8080/healthz`, `tcp://localhost:5432`, `unix:<socket>?path=/healthz` or `file:<path>`.
   # A socket or file needs a volume that both containers mount. `exec:<command>` needs a shell, which the sidecar image does not have.
   target: pod
@@ -518,7 +520,7 @@ sidecar:
     periodSeconds: 10
     timeoutSeconds: 5
     failureThreshold: 3
-  # -- Stop a rollout whose new pods cannot use the store, by keeping them unready while an older pod leads
+  # -- Stop a rollout whose new pods could not lead, by keeping them unready while an older pod leads
   # See docs/kubernetes.md#a-rollout-with-a-wrong-setting.
   rolloutGate: true
   # -- Additional flags for `bellwether run` or `bellwether exec`. A flag overrides the chart value for the same setting

@@ -1,21 +1,22 @@
 # Values that charts/bellwether must refuse on Kubernetes 1.27: arguments for Helm, and a part of the message. `make lint` checks it.
+# timings.yaml has the cases that the program must refuse too.
 
 - arguments: --set timings.leaseTtl=15sec
-  message: does not match pattern '^([0-9]+(h|m|s|ms))*$'
+  message: 'timings.leaseTtl is "15sec", which is not a duration: use whole numbers'
+- arguments: --set image.repository=shop.test:5001/bellwether:1
+  message: 'which is not a repository: write it in lower case, without a scheme, tag or digest'
+- arguments: --set image.repository=shop.test:5001/bellwether,image.registry=mirror.example
+  message: names a registry too
+- arguments: --set etcd.trial.image.tag=
+  message: etcd.trial.image.tag is "", which is not a tag
+- arguments: --set-string podDisruptionBudget.maxUnavailable=1
+  message: write a number without quotes
+- arguments: --set containers=null
+  message: containers is empty
 - arguments: --set label.preset=raft
   message: value must be one of 'bellwether', 'leader-labeler'
 - arguments: --set timings.leaseTtl=1s1m
   message: write the largest unit first
-- arguments: --set timings.leaseTtl=1s
-  message: whole seconds from 2s to 1h
-- arguments: --set timings.leaseTtl=2s500ms
-  message: whole seconds from 2s to 1h
-- arguments: --set timings.safetyMargin=5ms
-  message: 'timings.safetyMargin is 5ms: use at least 10ms'
-- arguments: --set timings.attemptTimeout=5s
-  message: keepaliveInterval 5s + 2 × attemptTimeout 5s + safetyMargin 3s = 18s > 15s
-- arguments: --set timings.answerValidity=20s
-  message: timings.answerValidity 20s > drainTimeout 10s
 - arguments: --set terminationGracePeriodSeconds=14
   message: 'terminationGracePeriodSeconds 14 is too short to release the lock: timings.drainTimeout 10s + 5s = 15s'
 - arguments: --set etcd.trial.enabled=false
@@ -107,8 +108,6 @@
   message: sidecar.extraEnv sets BELLWETHER_ELECTION
 - arguments: --set appHealth.target=,appHealth.interval=1s
   message: appHealth.target is empty, so interval, timeout and startGrace have no effect
-- arguments: --set 'label.enabled=false,appHealth.target=pod?ready=true'
-  message: needs an API token, and there is none because label.enabled is false
 - arguments: --set 'appHealth.target=tcp://localhost:80,appHealth.containers={app}'
   message: appHealth.containers has no effect
 - arguments: --set appHealth.interval=1s
@@ -116,7 +115,7 @@
 - arguments: --set election.neverLead=true --set appHealth.target=tcp://localhost:80
   message: appHealth.target and election.neverLead are both set
 - arguments: --set appHealth.target=https://localhost
-  message: does not match pattern '^(pod
+  message: which is not a health check
 - arguments: --set podSecurityContext.runAsUser=0 --set 'containers[0].name=a'
   message: '(CreateContainerConfigError): set restrictContainers to false'
 - arguments: --set restrictContainers=false --set-json 'containers=[{"name":"a","securityContext":{"runAsUser":0,"runAsNonRoot":true}}]'
@@ -152,9 +151,9 @@
 - arguments: --set label.key=bellwether.dev/lock
   message: in that label the sidecar shows which lock it uses
 - arguments: --set 'appHealth.target=pod?ready=true&ready=false'
-  message: does not match pattern '^(pod
+  message: which is not a health check
 - arguments: --set "admissionPolicy.allowedKeys={team/*}"
-  message: /admissionPolicy/allowedKeys/0
+  message: admissionPolicy.allowedKeys has "team/*", which is not the key of a label
 - arguments: --set-string 'podAnnotations.bellwether\.dev/term=1'
   message: which the sidecar sets
 - arguments: --set extraPodSpec.hostNetwork=true
@@ -248,12 +247,8 @@
   message: global.imagePullSecrets has an item that is not the name of a Secret
 - arguments: --set timings.failoverTime=3s,lock.kind=queue
   message: timings.failoverTime is set, but lock.kind is queue
-- arguments: --set timings.failoverTime=1s999ms
-  message: 'timings.failoverTime is 1s999ms: use at least 2s'
 - arguments: --set timings.failoverTime=5m
   message: timings.failoverTime 300s is not shorter than the lease of 300s
-- arguments: --set timings.failoverTime=3s,timings.leaseTtl=3s
-  message: is not shorter than the lease of 3s
 - arguments: --set timings.failoverTime=3s --set 'sidecar.extraArgs={--lease-ttl=3s}'
   message: is not shorter than the lease of 3s
 - arguments: --set timings.failoverTime=3s,timings.safetyMargin=290s
@@ -262,12 +257,6 @@
   message: 'before the deputy releases the lock: use at most 1s400ms'
 - arguments: --set 'timings.failoverTime=2s,sidecar.extraEnv[0].name=BELLWETHER_STOP_TIMEOUT,sidecar.extraEnv[0].value=1s'
   message: --stop-timeout 1s does not fit into timings.failoverTime 2s
-- arguments: --set timings.failoverTime=3s,timings.safetyMargin=2001ms
-  message: timings.safetyMargin 2s1ms does not fit into timings.failoverTime 3s
-- arguments: --set timings.failoverTime=3s,timings.answerValidity=2151ms
-  message: 'must have expired before the deputy releases the lock: use at most 2s150ms'
-- arguments: --set timings.failoverTime=7s,timings.answerValidity=5s
-  message: set timings.safetyMargin to the same
 - arguments: --set 'sidecar.extraArgs={--failover-time=3s}'
   message: 'sets --failover-time: set timings.failoverTime instead'
 - arguments: --set 'timings.failoverTime=3s,sidecar.extraEnv[0].name=BELLWETHER_HEARTBEAT_PORT'
@@ -288,8 +277,6 @@
   message: heartbeat.networkPolicy is set, but these pods have no heartbeat
 - arguments: --set 'timings.failoverTime=3s,hostNetwork=true,heartbeat.networkPolicy={Ingress}'
   message: heartbeat.networkPolicy has no effect with hostNetwork
-- arguments: --set timings.sessionTtl=2s500ms
-  message: 'timings.sessionTtl is 2s500ms: use whole seconds from 2s to 1h'
 - arguments: --set exec.killMode=mixed
   message: 'but exec.container is empty'
 - arguments: --set exec.container=poller,exec.killMode=mixed,timings.drainTimeout=4s
@@ -304,8 +291,6 @@
   message: 'the pod has no sidecar'
 - arguments: --set exec.container=poller,appHealth.target=tcp://localhost:8080
   message: 'give the container a livenessProbe'
-- arguments: --set exec.container=poller,timings.keepaliveInterval=7s
-  message: 'take 15s, and --stop-timeout takes 100ms'
 - arguments: --set exec.container=poller,timings.failoverTime=3s,timings.safetyMargin=2s
   message: '--stop-timeout 500ms does not fit'
 - arguments: --set exec.container=poller,exec.restart=never,sidecar.extraArgs[0]=--restart=always

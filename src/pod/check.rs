@@ -4,9 +4,9 @@ use serde_json::json;
 
 use super::events::EventRecorder;
 use super::metadata::{LabelPlan, PodMetadata};
-use super::pods::{Pods, Selection};
+use super::pods::{PodSearch, Pods, Selection};
 use super::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
-use crate::election::{Participation, Role};
+use crate::election::{ConflictCause, Participation, PodConflict, Role};
 use crate::ids::{Revision, Term};
 use crate::stores::contract::{CheckRequest, Findings, Topic, Verdict};
 use crate::stores::kubernetes::{ApiFault, ApiOperation};
@@ -54,7 +54,11 @@ async fn try_label(
     if request.part == Participation::Observer {
         return Ok(());
     }
-    if let Some(other) = pods.with_other_lock(None).await?.pods.first() {
+    if let Some((pod, epoch)) = leaders.pods.iter().find_map(|it| Some((it, own.higher_epoch_of(it, request.epoch)?))) {
+        let conflict = PodConflict { pod: pod.name.as_str().into(), cause: ConflictCause::HigherEpoch(epoch) };
+        found.fail(Topic::Label, conflict.sentence());
+    }
+    if let Some(other) = pods.next(&mut PodSearch::in_election(&config.labels, &config.labels.of_other_lock())).await? {
         let why = format!("the pod {} uses another lock, and newer pods do not lead while it runs", other.name);
         let fix = "give all pods the same --lock, --namespace and name of the lock";
         found.warn(Topic::Label, format!("{why}; {fix}: kubectl get pods -L {lock_key} shows which differ"));

@@ -1,5 +1,6 @@
 //! Which pod is this sidecar's, and which labels it gets.
 
+use crate::election::{LockCheck, Participation};
 use crate::input::shell_word;
 use crate::stores::kubernetes::ApiServerAccess;
 
@@ -38,6 +39,20 @@ pub enum PodLabelConfig {
     On(Box<LabelConfig>),
 }
 
+impl PodLabelConfig {
+    /// Whether the pod is labelled.
+    #[must_use]
+    pub const fn is_on(&self) -> bool {
+        matches!(self, Self::On(_))
+    }
+
+    /// What holds for the candidate until the first `KubernetesReport::LockChecked`.
+    #[must_use]
+    pub fn first_lock_check(&self, part: Participation) -> LockCheck {
+        if self.is_on() && part == Participation::Candidate { LockCheck::Pending } else { LockCheck::Passed }
+    }
+}
+
 /// Why the pod is not labelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LabelOffReason {
@@ -58,6 +73,8 @@ pub struct LabelConfig {
     pub pod: OwnPod,
     /// Whether the user requested the label, with `--pod-label on` or `--kubeconfig`.
     pub asked: bool,
+    /// Whether the pod had this election's label when its container started, as `BELLWETHER_POD_ELECTION` shows.
+    pub started_with_election_label: bool,
     /// The keys and values.
     pub labels: Labels,
 }
@@ -81,4 +98,16 @@ pub struct Labels {
     pub lock_key: String,
     /// Its value on this pod.
     pub lock: String,
+}
+
+impl Labels {
+    /// Selects the pods with the leader's label.
+    pub(super) fn of_leader(&self) -> String {
+        format!("{}={}", self.role_key, self.leader)
+    }
+
+    /// Selects the pods that show another lock.
+    pub(super) fn of_other_lock(&self) -> String {
+        format!("{0},{0}!={1}", self.lock_key, self.lock)
+    }
 }

@@ -19,6 +19,7 @@ use super::metadata::{LabelPlan, OwnPodHistory, PodMetadata, UnconfirmedPatch};
 use super::others::OtherPods;
 use super::pods::{PatchFuture, Pods, Selection, TRIES_MAX, WatchState};
 use super::report::{KubernetesReport, PodLife, ReportSender};
+use crate::clock;
 use crate::election::{Publication, Role};
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 
@@ -30,6 +31,8 @@ const STRIP_FIRST_TIMEOUT: Duration = Duration::from_millis(500);
 const PATCH_RESULT_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long the ending process waits until the pod shows the last publication.
 const LAST_ROUND_TIMEOUT: Duration = Duration::from_millis(400);
+/// A new Role or admission policy is in force within this time, so a shorter refusal deserves no event.
+const REFUSAL_DELAY: Duration = Duration::from_secs(20);
 
 /// The last publication. `None` before the first.
 pub(super) type PublicationReceiver = watch::Receiver<Option<Publication>>;
@@ -116,7 +119,7 @@ impl Labeller {
         reports: ReportSender,
         event_recorder: EventRecorder,
         to_cost_keeper: watch::Sender<Option<LabelledPod>>,
-        to_lock_check: mpsc::Sender<()>,
+        to_lock_check: mpsc::Sender<PodMetadata>,
     ) -> Self {
         let (backoff, watch_backoff) = (pods.backoff(), pods.backoff());
         Self {
@@ -149,6 +152,7 @@ impl Labeller {
 
     /// Makes the pod show this publication, and repairs the label until there is a new publication.
     async fn keep(&mut self, publication: &Publication) {
+        let (mut may_warn, mut refused_since) = (matches!(publication.role, Role::Leader { .. }), None);
         loop {
             match self.round(publication).await {
                 Ok(round) => {
@@ -167,6 +171,14 @@ impl Labeller {
                 }
                 Err(fault) => {
                     self.report_synced(false).await;
+                    let now = clock::now().boot;
+                    let is_refused =
+                        self.shown.is_none() && matches!(fault.code, ApiCode::Forbidden | ApiCode::Rejected);
+                    refused_since = is_refused.then(|| refused_since.unwrap_or(now));
+                    if may_warn && refused_since.is_some_and(|since| now.since(since) >= REFUSAL_DELAY) {
+                        may_warn = false;
+                        self.reports.send(KubernetesReport::LeaderUnlabelled(fault.clone())).await;
+                    }
                     sleep(self.backoff.after(&fault)).await;
                 }
             }
@@ -219,7 +231,7 @@ impl Labeller {
         self.refresh_own_pod().await?;
         let stripped = match &publication.role {
             Role::Leader { term, predecessor } => {
-                self.others.begin(*term, predecessor.as_ref());
+                self.others.begin(*term, predecessor.as_ref(), self.own.as_ref().map(|own| &own.pod));
                 let stripping = self.others.strip(&mut self.pods, *term);
                 timeout(STRIP_FIRST_TIMEOUT, stripping).await.ok().and_then(Result::ok)
             }

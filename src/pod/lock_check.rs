@@ -1,10 +1,8 @@
-//! Keeps this candidate out of the election while another of its pods may lead with another lock. That happens when a
-//! rollout changes a setting that names the lock. This is a safety net, and no part of the guarantee.
+//! Keeps this candidate out of the election while another pod may act without its lock. That happens in a rollout that
+//! changes the lock, the store or the command. This is a safety net, and no part of the guarantee.
 //!
-//! Each sidecar labels its pod with its lock, and then looks for pods with another value. It waits for those that are
-//! older or lead. Two pods that start together can miss each other. Then the younger one sees the leader's label on the
-//! older one when both lead, looks again, and stands down. A pod does not count beyond the deadline of its deletion. If
-//! it still runs then, it gives way to all others.
+//! Each sidecar labels its pod with its lock, and then looks for such pods (`conflicts.rs`) until it finds none. Two pods
+//! can miss each other. Then one sees the leader's label on the other when both lead, looks again, and stands down.
 
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -14,17 +12,19 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tracing::warn;
 
+use super::Contender;
 use super::backoff::ApiBackoff;
+use super::conflicts::{Conflicts, Standing};
 use super::cost_keeper::LabelledPod;
 use super::metadata::{LabelPlan, PodMetadata};
 use super::pods::{Pods, TRIES_MAX};
 use super::report::{KubernetesReport, ReportSender};
 use crate::backoff::Backoff;
 use crate::clock;
-use crate::election::LockCheck;
+use crate::election::{LockCheck, View};
 use crate::ids::Term;
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
-use crate::time::WallTime;
+use crate::time::Instant;
 
 /// How long a sidecar waits for the API server before it joins without the check. `--app-health pod` waits as long.
 const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,25 +32,25 @@ const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const SLOW_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time between two looks while this candidate waits. After the last old pod, no pod leads for up to this long.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
-/// A pod counts for this long after the deadline of its deletion. The deadline is rounded down to a second, and its
-/// leader's last answer is valid for another one.
-const DEADLINE_SLACK: Duration = Duration::from_secs(3);
 /// The longest pause between two patches that are refused. An upgrade updates the admission policy only after the pods.
 const REFUSED_PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// Runs until the labeller has ended. That passes on this pod in `labelled`, and says on `other_leaders` when a pod with
-/// another lock has the leader's label.
+/// Runs until the labeller has ended. That passes on this pod in `labelled`, and in `other_leaders` each pod that may have
+/// the leader's label from another lock or store.
 pub(super) async fn run(
+    me: Contender,
     pods: Pods,
     reports: ReportSender,
     labelled: watch::Receiver<Option<LabelledPod>>,
-    mut other_leaders: mpsc::Receiver<()>,
+    mut other_leaders: mpsc::Receiver<PodMetadata>,
 ) {
-    let mut checker = LockChecker::new(pods, reports);
+    let mut views = me.views.clone();
+    let mut checker = LockChecker::new(me, pods, reports);
     let mut first_answer_due = pin!(wait_ends(Arc::clone(&checker.uid)));
     let mut own_deadline = pin!(deadline_passes(labelled));
     loop {
-        let outcome = if checker.result == LockCheck::Pending {
+        let leader = views.borrow().leader.clone();
+        let outcome = if checker.history == History::InFirstRound {
             tokio::select! {
                 outcome = checker.round() => outcome,
                 waited = &mut first_answer_due => {
@@ -61,11 +61,26 @@ pub(super) async fn run(
         } else {
             checker.round().await
         };
-        let pause = checker.pause_after(outcome).await;
-        tokio::select! {
-            () = sleep(pause) => {}
-            () = &mut own_deadline, if !checker.is_overdue => checker.is_overdue = true,
-            told = other_leaders.recv() => if told.is_none() { return },
+        let waits = outcome.is_ok() && checker.result != LockCheck::Passed;
+        let mut pause = pin!(sleep(checker.pause_after(outcome).await));
+        loop {
+            let has_term = checker.conflicts.highest_term.is_some();
+            let is_due = |view: &Arc<View>| if waits { view.leader != leader } else { has_term && view.lead.is_some() };
+            tokio::select! {
+                () = &mut pause => {}
+                () = &mut own_deadline, if !checker.is_overdue => checker.is_overdue = true,
+                pod = other_leaders.recv() => match pod {
+                    Some(pod) => checker.former_leader = Some(pod),
+                    None => return,
+                },
+                Ok(lead) = async { views.wait_for(is_due).await.map(|view| view.lead) } => {
+                    if let Some(lead) = lead.filter(|_| !waits) {
+                        checker.compare_terms(lead.term).await;
+                        continue;
+                    }
+                }
+            }
+            break;
         }
     }
 }
@@ -94,6 +109,14 @@ async fn deadline_passes(mut labelled: watch::Receiver<Option<LabelledPod>>) {
     }
 }
 
+/// What the rounds have found so far.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum History {
+    InFirstRound,
+    NeverWaited,
+    HasWaited,
+}
+
 struct LockChecker {
     pods: Pods,
     reports: ReportSender,
@@ -102,28 +125,35 @@ struct LockChecker {
     refused_pauses: Backoff,
     /// What the candidate was told last.
     result: LockCheck,
+    history: History,
+    /// Since when all rounds have failed.
+    failing_since: Option<Instant>,
     /// Identifies the first pod that was read. A later pod of the same name belongs to another process.
     uid: Arc<OnceLock<String>>,
     /// The pod shows its lock, or must not show it.
     is_labelled: bool,
     /// The deadline of the pod's deletion has passed.
     is_overdue: bool,
-    /// The highest term that a pod with another lock has shown.
-    highest_term: Option<Term>,
+    /// The pod that the labeller has passed on, until a look has judged it.
+    former_leader: Option<PodMetadata>,
+    conflicts: Conflicts,
 }
 
 impl LockChecker {
-    fn new(pods: Pods, reports: ReportSender) -> Self {
+    fn new(me: Contender, pods: Pods, reports: ReportSender) -> Self {
         Self {
             backoff: pods.backoff(),
             pods,
             reports,
             refused_pauses: Backoff::new(LOOK_INTERVAL, REFUSED_PAUSE_MAX),
             result: LockCheck::Pending,
+            history: History::InFirstRound,
+            failing_since: None,
             uid: Arc::default(),
             is_labelled: false,
             is_overdue: false,
-            highest_term: None,
+            former_leader: None,
+            conflicts: Conflicts::new(me),
         }
     }
 
@@ -136,16 +166,30 @@ impl LockChecker {
         self.report(LockCheck::Passed).await;
     }
 
+    /// A candidate that has waited keeps looking until its own lock has a leader. It may have a fault that stops its rollout,
+    /// and then pods of the old revision can return.
+    fn has_joined(&self) -> bool {
+        self.result == LockCheck::Passed
+            && !(self.history == History::HasWaited && self.conflicts.me.views.borrow().recent_terms.is_empty())
+    }
+
     /// The time until the next round, if nothing else calls for one.
     async fn pause_after(&mut self, outcome: Result<(), ApiFault>) -> Duration {
+        let now = clock::now().boot;
+        self.failing_since = outcome.is_err().then(|| self.failing_since.unwrap_or(now));
         match outcome {
-            Ok(()) if self.result != LockCheck::Passed => LOOK_INTERVAL,
+            Ok(()) if !self.has_joined() => LOOK_INTERVAL,
             Ok(()) if self.is_labelled => Duration::MAX,
             Ok(()) => self.refused_pauses.next_wait(),
             Err(fault) => {
-                // To wait for a missing right or a wrong name would only delay the start.
-                if self.result == LockCheck::Pending && fault.code.needs_a_person() {
-                    self.report(LockCheck::Passed).await;
+                let is_late = self.failing_since.is_some_and(|since| now.since(since) >= FIRST_ANSWER_TIMEOUT);
+                if self.history == History::InFirstRound {
+                    // To wait for a missing right or a wrong name would only delay the start.
+                    if fault.code.needs_a_person() {
+                        self.report(LockCheck::Passed).await;
+                    }
+                } else if self.result == LockCheck::Pending && is_late {
+                    self.join_unchecked(FIRST_ANSWER_TIMEOUT).await;
                 }
                 self.backoff.after(&fault)
             }
@@ -154,14 +198,28 @@ impl LockChecker {
 
     async fn round(&mut self) -> Result<(), ApiFault> {
         let result = match self.label_own_pod().await? {
-            Some(own) => self.look(&own).await?,
+            Some(own) => {
+                let (is_pending, has_joined) = (self.result == LockCheck::Pending, self.has_joined());
+                let standing = Standing { own: &own, is_pending, has_joined, is_overdue: self.is_overdue };
+                self.conflicts.look(&mut self.pods, &standing, self.former_leader.as_ref()).await?
+            }
             None => LockCheck::Passed,
         };
+        self.former_leader = None;
         self.report(result).await;
         Ok(())
     }
 
+    /// The terms of another lock or store have no order with this candidate's.
+    async fn compare_terms(&mut self, mine: Term) {
+        if let Some(seen) = self.conflicts.highest_term.take().filter(|seen| *seen >= mine) {
+            self.reports.send(KubernetesReport::TermFell { seen, mine }).await;
+        }
+    }
+
     async fn report(&mut self, result: LockCheck) {
+        let is_wait = matches!(result, LockCheck::Failed(_)) || self.history == History::HasWaited;
+        self.history = if is_wait { History::HasWaited } else { History::NeverWaited };
         if self.result != result {
             self.reports.send(KubernetesReport::LockChecked(result.clone())).await;
             self.result = result;
@@ -190,36 +248,4 @@ impl LockChecker {
         }
         Ok(Some(own))
     }
-
-    /// Looks for a pod that this candidate must wait for. Once it has joined, another pod's leader label does not
-    /// count. Otherwise two leaders would both stand down.
-    async fn look(&mut self, own: &PodMetadata) -> Result<LockCheck, ApiFault> {
-        let mut next = None;
-        loop {
-            let page = self.pods.with_other_lock(next).await?;
-            let highest = page.pods.iter().filter_map(|pod| pod.stamp).max();
-            if let Some(term) = highest.filter(|_| highest > self.highest_term) {
-                self.highest_term = highest;
-                self.reports.send(KubernetesReport::TermOfOtherLock(term)).await;
-            }
-            let (now, has_joined) = (clock::now().wall, self.result == LockCheck::Passed);
-            let goes_first = |pod: &&PodMetadata| {
-                let is_older = (pod.created, &pod.name) < (own.created, &own.name);
-                let leads_already = !has_joined && pod.leads(self.pods.labels());
-                pod.uid != own.uid && may_run(pod, now) && (is_older || leads_already || self.is_overdue)
-            };
-            if let Some(pod) = page.pods.iter().find(goes_first) {
-                return Ok(LockCheck::Failed(pod.name.as_str().into()));
-            }
-            next = page.next;
-            if next.is_none() {
-                return Ok(LockCheck::Passed);
-            }
-        }
-    }
-}
-
-/// The pod of a lost node stays for ever, so it must not count beyond the deadline of its deletion.
-fn may_run(pod: &PodMetadata, now: WallTime) -> bool {
-    pod.ends_by.is_none_or(|end| now < end.after(DEADLINE_SLACK))
 }

@@ -6,11 +6,15 @@ use serde_json::{Map, Value, json};
 use super::Labels;
 use super::deletion_cost::DeletionCost;
 use super::report::PodLife;
+use super::revision::TemplateRevision;
 use crate::election::Role;
 use crate::ids::{Epoch, Revision, Term};
 use crate::protections::Protection;
 use crate::time::WallTime;
 use crate::timestamps::wall_time;
+
+/// The name of this program in a pod's `managedFields`.
+pub(super) const FIELD_MANAGER: &str = "bellwether";
 
 /// What a pod's metadata says about the election.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +25,9 @@ pub(super) struct PodMetadata {
     pub(super) resource_version: String,
     role: Option<String>,
     election: Option<String>,
+    /// A sidecar has written the election's label, so the pod's template lacks it.
+    pub(super) is_election_added: bool,
+    pub(super) revision: Option<TemplateRevision>,
     /// The value of the lock's label. An older sidecar sets none.
     lock: Option<String>,
     /// The highest term that this pod has seen: its own, or that of the leader that removed its label.
@@ -81,12 +88,17 @@ impl PodMetadata {
     pub(super) fn read(metadata: &ObjectMeta, labels: &Labels) -> Option<Self> {
         let label = |key: &str| metadata.labels.as_ref().and_then(|labels| labels.get(key)).cloned();
         let annotation = metadata.annotations.as_ref().and_then(|annotations| annotations.get(&labels.term_key));
+        let own_fields =
+            metadata.managed_fields.iter().flatten().filter(|it| it.manager.as_deref() == Some(FIELD_MANAGER));
+        let mut own_labels = own_fields.filter_map(|it| it.fields_v1.as_ref()?.0.pointer("/f:metadata/f:labels"));
         Some(Self {
             name: metadata.name.clone()?,
             uid: metadata.uid.clone()?,
             resource_version: metadata.resource_version.clone()?,
             role: label(&labels.role_key),
             election: label(&labels.election_key),
+            is_election_added: own_labels.any(|it| it.get(format!("f:{}", labels.election_key)).is_some()),
+            revision: TemplateRevision::of(metadata),
             lock: label(&labels.lock_key),
             stamp: annotation.and_then(|text| read_stamp(text)),
             stamp_text: annotation.cloned(),
@@ -131,7 +143,9 @@ impl PodMetadata {
 
     /// What to change so that another pod of the election does not carry the leader's label, not even later. The patch
     /// removes the label and gives the pod a new version, so that a patch that is still on its way fails.
-    pub(super) fn strip(&self, term: Term, labels: &Labels) -> LabelPlan {
+    ///
+    /// A pod that may use another store does not get the term, which could forbid it to label itself as the leader there.
+    pub(super) fn strip(&self, term: Term, labels: &Labels, may_use_other_store: bool) -> LabelPlan {
         if !self.is_of(labels) {
             return LabelPlan::Leave;
         }
@@ -146,7 +160,7 @@ impl PodMetadata {
         if let Some(newer) = self.newer_than(term) {
             return LabelPlan::Newer(newer);
         }
-        self.plan(changes, (self.stamp != Some(term)).then(|| write_stamp(term)), labels)
+        self.plan(changes, (self.stamp != Some(term) && !may_use_other_store).then(|| write_stamp(term)), labels)
     }
 
     /// What to change so that the sidecar's own pod shows its lock.
@@ -168,6 +182,17 @@ impl PodMetadata {
     /// Whether it carries this election's label.
     pub(super) fn is_of(&self, labels: &Labels) -> bool {
         self.election.as_ref() == Some(&labels.election)
+    }
+
+    pub(super) const fn has_election(&self) -> bool {
+        self.election.is_some()
+    }
+
+    /// The epoch with which another revision of this pod's workload leads, if it is above `epoch`.
+    pub(super) fn higher_epoch_of(&self, leader: &Self, epoch: Epoch) -> Option<Epoch> {
+        let revision = self.revision.as_ref().filter(|own| leader.revision.as_ref() != Some(own))?;
+        let seen = leader.stamp?.epoch;
+        (seen > epoch && revision.shares_workload(leader.revision.as_ref())).then_some(seen)
     }
 
     /// Whether this is an earlier version of the same pod. A watch may report it after the answer to a later patch has
@@ -193,6 +218,11 @@ impl PodMetadata {
     /// Whether it carries the leader's label.
     pub(super) fn leads(&self, labels: &Labels) -> bool {
         self.role.as_ref() == Some(&labels.leader)
+    }
+
+    /// Whether it carries a standby's label.
+    pub(super) fn stands_by(&self, labels: &Labels) -> bool {
+        self.role.is_some() && !self.leads(labels)
     }
 
     fn plan(&self, changes: Map<String, Value>, stamp: Option<String>, labels: &Labels) -> LabelPlan {
@@ -267,7 +297,7 @@ mod tests {
 
     /// The plan of the leader of the term 0/9 for another pod.
     fn strip(label: Option<&str>, stamp: &str) -> LabelPlan {
-        pod(label, Some(stamp)).strip(term(0, 9), &labels())
+        pod(label, Some(stamp)).strip(term(0, 9), &labels(), false)
     }
 
     fn labelled(role: Option<&str>) -> LabelPlan {
@@ -320,7 +350,7 @@ mod tests {
             expected,
             "the pod belonged to this election before"
         );
-        assert_eq!(foreign.strip(term(0, 9), &labels()), LabelPlan::Leave);
+        assert_eq!(foreign.strip(term(0, 9), &labels(), false), LabelPlan::Leave);
     }
 
     #[test]
@@ -334,7 +364,7 @@ mod tests {
     fn a_pod_with_another_lock_loses_the_leaders_label_and_keeps_its_term() {
         for stamp in ["0/8", "0/10"] {
             let other = PodMetadata { lock: Some("2e".into()), ..pod(Some("leader"), Some(stamp)) };
-            assert_eq!(other.strip(term(0, 9), &labels()), labelled(None));
+            assert_eq!(other.strip(term(0, 9), &labels(), false), labelled(None));
         }
     }
 

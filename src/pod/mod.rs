@@ -13,6 +13,7 @@ mod changes;
 mod check;
 mod config;
 mod conflict_backoff;
+mod conflicts;
 mod cost_keeper;
 mod deletion_cost;
 mod events;
@@ -22,9 +23,12 @@ mod metadata;
 mod others;
 mod pods;
 mod report;
+mod revision;
 mod rollout;
 mod status;
+mod summary;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use thiserror::Error;
@@ -34,8 +38,8 @@ use tokio::time::timeout;
 
 pub use self::check::check_label;
 pub use self::config::{LabelConfig, LabelOffReason, Labels, OwnPod, PodLabelConfig};
-use crate::election::{LockCheck, Participation, Publication};
-use crate::ids::Identity;
+use crate::election::{Participation, Publication, View};
+use crate::ids::{Epoch, Identity};
 pub(crate) use events::NOTE_BYTES_MAX;
 use events::{EventRecorder, PendingEvent};
 use labeller::Labeller;
@@ -43,7 +47,7 @@ use pods::Pods;
 pub(crate) use pods::is_pod_missing;
 use report::ReportSender;
 pub use report::{KubernetesReport, PodLife};
-pub(crate) use rollout::{OtherRevisions, TemplateRevision};
+pub(crate) use rollout::{OtherRevisions, Rollout};
 #[cfg(test)]
 pub(crate) use status::InitContainer;
 #[cfg(test)]
@@ -64,6 +68,21 @@ pub enum KubernetesError {
     TaskEnded,
 }
 
+/// What the tasks know about the sidecar's candidate.
+#[derive(Clone, Debug)]
+pub struct Contender {
+    /// `--identity`
+    pub identity: Identity,
+    /// An observer uses no lock, so it checks none.
+    pub part: Participation,
+    /// `--epoch`
+    pub epoch: Epoch,
+    /// Whether this is `bellwether exec`.
+    pub runs_command: bool,
+    /// Its views.
+    pub views: watch::Receiver<Arc<View>>,
+}
+
 /// The tasks that label this candidate's pod, if it is labelled.
 #[derive(Debug)]
 pub struct PodLabel(Option<LabelTasks>);
@@ -75,33 +94,15 @@ struct LabelTasks {
     warnings: mpsc::Sender<PendingEvent>,
     reports: mpsc::Receiver<KubernetesReport>,
     tasks: JoinSet<()>,
-    /// An observer uses no lock, so it checks none.
-    part: Participation,
 }
 
 impl PodLabel {
     /// Starts the tasks. The role label does not change before the first publication.
     #[must_use]
-    pub fn start(config: &PodLabelConfig, identity: &Identity, part: Participation) -> Self {
+    pub fn start(config: &PodLabelConfig, me: Contender) -> Self {
         match config {
             PodLabelConfig::Off(_) => Self(None),
-            PodLabelConfig::On(config) => Self(Some(LabelTasks::start(config, identity, part))),
-        }
-    }
-
-    /// Whether the pod is labelled.
-    #[must_use]
-    pub const fn is_on(&self) -> bool {
-        self.0.is_some()
-    }
-
-    /// What holds for the candidate until the first `KubernetesReport::LockChecked`.
-    #[must_use]
-    pub const fn first_lock_check(&self) -> LockCheck {
-        if let Some(LabelTasks { part: Participation::Candidate, .. }) = self.0 {
-            LockCheck::Pending
-        } else {
-            LockCheck::Passed
+            PodLabelConfig::On(config) => Self(Some(LabelTasks::start(config, me))),
         }
     }
 
@@ -150,10 +151,10 @@ impl PodLabel {
 }
 
 impl LabelTasks {
-    fn start(config: &LabelConfig, identity: &Identity, part: Participation) -> Self {
+    fn start(config: &LabelConfig, me: Contender) -> Self {
         let (wanted, publications) = watch::channel(None);
         let (to_driver, reports) = ReportSender::new();
-        let (event_recorder, events) = EventRecorder::new(identity.clone());
+        let (event_recorder, events) = EventRecorder::new(me.identity.clone());
         let (to_cost_keeper, labelled) = watch::channel(None);
         let (to_lock_check, other_leaders) = mpsc::channel(1);
         let pods = || Pods::new(config.clone(), to_driver.clone());
@@ -166,9 +167,9 @@ impl LabelTasks {
         ));
         tasks.spawn(cost_keeper::run(pods(), labelled.clone()));
         tasks.spawn(events::post(pods(), events));
-        if part == Participation::Candidate {
-            tasks.spawn(lock_check::run(pods(), to_driver.clone(), labelled, other_leaders));
+        if me.part == Participation::Candidate {
+            tasks.spawn(lock_check::run(me, pods(), to_driver.clone(), labelled, other_leaders));
         }
-        Self { wanted, warnings, reports, tasks, part }
+        Self { wanted, warnings, reports, tasks }
     }
 }

@@ -9,6 +9,7 @@ use super::changes::ObjectChange;
 use super::metadata::{LabelPlan, PodMetadata};
 use super::pods::{Pods, Selection, TRIES_MAX, WatchState};
 use super::report::{KubernetesReport, ReportSender};
+use super::revision::TemplateRevision;
 use crate::ids::{Identity, Term};
 use crate::input::check_pod_name;
 use crate::protections::Protection;
@@ -20,8 +21,10 @@ const STRIPPED_MAX: usize = 256;
 
 pub(super) struct OtherPods {
     reports: ReportSender,
-    /// Is told when a pod with another lock carries the leader's label.
-    to_lock_check: mpsc::Sender<()>,
+    /// Gets the pods that carry the leader's label, and may have it from another lock or store.
+    to_lock_check: mpsc::Sender<PodMetadata>,
+    /// The revision of this sidecar's pod, while it leads.
+    revision: Option<TemplateRevision>,
     /// The term that this candidate leads, if it does.
     term: Option<Term>,
     predecessor: Option<Identity>,
@@ -54,10 +57,11 @@ enum Stripped {
 }
 
 impl OtherPods {
-    pub(super) const fn new(reports: ReportSender, to_lock_check: mpsc::Sender<()>) -> Self {
+    pub(super) const fn new(reports: ReportSender, to_lock_check: mpsc::Sender<PodMetadata>) -> Self {
         Self {
             reports,
             to_lock_check,
+            revision: None,
             term: None,
             predecessor: None,
             suspects: BTreeMap::new(),
@@ -69,11 +73,12 @@ impl OtherPods {
     }
 
     /// This candidate leads this term from now on.
-    pub(super) fn begin(&mut self, term: Term, predecessor: Option<&Identity>) {
+    pub(super) fn begin(&mut self, term: Term, predecessor: Option<&Identity>, own: Option<&PodMetadata>) {
         if self.term != Some(term) {
             self.forget();
             self.term = Some(term);
             self.predecessor = predecessor.cloned();
+            self.revision = own.and_then(|own| own.revision.clone());
         }
     }
 
@@ -174,12 +179,14 @@ impl OtherPods {
 
     async fn strip_one(&mut self, pods: &mut Pods, mut pod: PodMetadata, term: Term) -> Result<Stripped, ApiFault> {
         let led = pod.leads(pods.labels());
-        if led && pod.has_other_lock(pods.labels()) {
+        let is_predecessor = self.predecessor.as_ref().is_some_and(|it| it.as_str() == pod.name);
+        let may_use_other_store = led && !is_predecessor && pod.revision.is_some() && pod.revision != self.revision;
+        if may_use_other_store || (led && pod.has_other_lock(pods.labels())) {
             // If the channel is full, a check is due already.
-            self.to_lock_check.try_send(()).ok();
+            self.to_lock_check.try_send(pod.clone()).ok();
         }
         for _ in 0..TRIES_MAX {
-            let patch = match pod.strip(term, pods.labels()) {
+            let patch = match pod.strip(term, pods.labels(), may_use_other_store) {
                 LabelPlan::Leave | LabelPlan::Foreign(_) => return Ok(Stripped::Done { led: false }),
                 LabelPlan::Newer(seen) => {
                     self.reports.send(KubernetesReport::Newer { pod: pod.name.clone(), seen, mine: term }).await;

@@ -1,20 +1,22 @@
 //! Calls the API server about the pods of one namespace. Makes each call once, with a time limit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use k8s_openapi::api::core::v1::{Event as CoreEvent, Pod as ApiPod};
 use k8s_openapi::api::events::v1::Event;
 use kube::Api;
-use kube::api::{ListParams, PartialObjectMeta, Patch, PatchParams, PostParams};
+use kube::api::{ApiResource, ListMeta, ListParams, ObjectList, PartialObjectMeta, Patch, PatchParams, PostParams};
 use serde_json::Value;
 
 use super::access::Access;
 use super::backoff::ApiBackoff;
 use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
-use super::metadata::PodMetadata;
+use super::metadata::{FIELD_MANAGER, PodMetadata};
 use super::report::{KubernetesReport, ReportSender};
+use super::status::PodObject;
+use super::summary::PodSummary;
 use super::{LabelConfig, Labels};
 use crate::input::check_pod_name;
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, Clients, with_timeout};
@@ -22,10 +24,10 @@ use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, Clients, with_t
 /// The most pods with the leader's label in one list. Normally there is one, or two after a crash. If another program
 /// labels more, the rest is found when the watch is opened again.
 const LEADERS_LIST_LIMIT: u32 = 32;
-/// How many pods with another lock one answer lists. In a rollout the first page nearly always decides.
-const OTHER_LOCKS_PAGE_SIZE: u32 = 64;
-/// The name of this program in the pod's `managedFields`.
-const FIELD_MANAGER: &str = "bellwether";
+/// How many pods one response of a search lists. In a rollout the first page nearly always decides.
+const SEARCH_PAGE_SIZE: u32 = 64;
+/// A response with whole pods must be short. The first pod nearly always decides.
+const WHOLE_PODS_PAGE_SIZE: u32 = 8;
 
 /// Access to the pods.
 pub(super) struct Pods {
@@ -53,11 +55,31 @@ pub(super) enum Selection {
     Others,
 }
 
-/// One page of a list.
-pub(super) struct PodPage {
-    pub(super) pods: Vec<PodMetadata>,
-    /// The token for the next page, if there is one.
-    pub(super) next: Option<String>,
+/// Goes through the pods with some labels that have not ended. It lists only their metadata, a page at a time.
+pub(super) struct PodSearch {
+    /// The request for the next page, if there is one.
+    next_page: Option<ListParams>,
+    page: VecDeque<PodMetadata>,
+}
+
+impl PodSearch {
+    pub(super) fn new(selector: &str) -> Self {
+        let params = ListParams::default().labels(selector).fields("status.phase!=Succeeded,status.phase!=Failed");
+        Self { next_page: Some(params.limit(SEARCH_PAGE_SIZE)), page: VecDeque::new() }
+    }
+
+    pub(super) fn in_election(labels: &Labels, selector: &str) -> Self {
+        Self::new(&format!("{}={},{selector}", labels.election_key, labels.election))
+    }
+
+    /// It also finds the pods that are in no election.
+    pub(super) fn outside_election(labels: &Labels, selector: &str) -> Self {
+        Self::new(&format!("{}!={},{selector}", labels.election_key, labels.election))
+    }
+
+    pub(super) fn is_at_end_of_page(&self) -> bool {
+        self.page.is_empty()
+    }
 }
 
 /// How often a patch is tried. After a conflict the pod is read again and a new patch is made. Three conflicts in a row
@@ -123,31 +145,72 @@ impl Pods {
         })
     }
 
+    /// Whether all pods of a revision have one election, which this pod's template names. Otherwise each zone or ordinal may
+    /// have its own.
+    pub(super) const fn template_names_election(&self, own: &PodMetadata) -> bool {
+        self.config.started_with_election_label && !own.is_election_added
+    }
+
     /// This sidecar's pod, for the check of the locks.
     pub(super) async fn own_for_lock_check(&mut self) -> Result<PodMetadata, ApiFault> {
-        let page = self.page_for_lock_check(ListParams::default().fields(&self.access.own_selector())).await?;
-        page.pods.into_iter().next().ok_or_else(|| self.access.no_such_pod(ApiOperation::LockCheck))
+        let params = ListParams::default().fields(&self.access.own_selector());
+        let own = self.next(&mut PodSearch { next_page: Some(params), page: VecDeque::new() }).await?;
+        own.ok_or_else(|| self.access.no_such_pod(ApiOperation::LockCheck))
     }
 
-    /// The pods of the election that show another lock and have not ended. Normally there are none.
-    pub(super) async fn with_other_lock(&mut self, continue_token: Option<String>) -> Result<PodPage, ApiFault> {
-        let Labels { election_key, election, lock_key, lock, .. } = &self.config.labels;
-        let params = ListParams { continue_token, ..ListParams::default() }
-            .labels(&format!("{election_key}={election},{lock_key},{lock_key}!={lock}"))
-            .fields("status.phase!=Succeeded,status.phase!=Failed")
-            .limit(OTHER_LOCKS_PAGE_SIZE);
-        self.page_for_lock_check(params).await
+    /// The election's pods that carry the leader's label, for the check of the locks.
+    pub(super) async fn leaders(&mut self) -> Result<Vec<PodMetadata>, ApiFault> {
+        let mut search = PodSearch::in_election(self.labels(), &self.labels().of_leader());
+        let first = self.next(&mut search).await?;
+        Ok(first.into_iter().chain(search.page).collect())
     }
 
-    async fn page_for_lock_check(&mut self, params: ListParams) -> Result<PodPage, ApiFault> {
+    /// The next pod of a search.
+    pub(super) async fn next(&mut self, search: &mut PodSearch) -> Result<Option<PodMetadata>, ApiFault> {
         let operation = ApiOperation::LockCheck;
-        let api = self.api(operation).await?;
-        let found = with_timeout(operation, api.list_metadata(&params)).await;
-        let found = self.report_result(operation, Selection::Others, found).await?;
-        Ok(PodPage {
-            pods: found.items.iter().map(|item| self.read(operation, item)).collect::<Result<_, _>>()?,
-            next: found.metadata.continue_.filter(|token| !token.is_empty()),
-        })
+        while search.page.is_empty()
+            && let Some(params) = search.next_page.take()
+        {
+            let api = self.api(operation).await?;
+            let found = with_timeout(operation, api.list_metadata(&params)).await;
+            let found = self.report_result(operation, Selection::Others, found).await?;
+            search.page = found.items.iter().map(|item| self.read(operation, item)).collect::<Result<_, _>>()?;
+            search.next_page = params_of_next_page(params, &found.metadata);
+        }
+        Ok(search.page.pop_front())
+    }
+
+    /// Reads a whole pod. `None` if it has gone.
+    pub(super) async fn summary(&mut self, pod: &PodMetadata) -> Result<Option<PodSummary>, ApiFault> {
+        // A Role may allow only the list.
+        let found = self.list_whole(&ListParams::default().fields(&format!("metadata.name={}", pod.name))).await?;
+        Ok(found.iter().find(|it| it.metadata.uid.as_ref() == Some(&pod.uid)).map(PodSummary::read))
+    }
+
+    /// Whether a search would find a ready pod that `counts`. This reads whole pods.
+    pub(super) async fn any_is_ready(
+        &mut self,
+        search: PodSearch,
+        counts: impl Fn(&PodMetadata) -> bool,
+    ) -> Result<bool, ApiFault> {
+        let mut next_page = search.next_page.map(|params| params.limit(WHOLE_PODS_PAGE_SIZE));
+        while let Some(params) = next_page {
+            let page = self.list_whole(&params).await?;
+            let mut ready = page.iter().filter(|pod| PodSummary::read(pod).is_ready());
+            if ready.any(|pod| PodMetadata::read(&pod.metadata, self.labels()).is_some_and(|it| counts(&it))) {
+                return Ok(true);
+            }
+            next_page = params_of_next_page(params, &page.metadata);
+        }
+        Ok(false)
+    }
+
+    async fn list_whole(&mut self, params: &ListParams) -> Result<ObjectList<PodObject>, ApiFault> {
+        let operation = ApiOperation::LockCheck;
+        let client = self.clients(operation).await?.calls;
+        let api = Api::namespaced_with(client, self.namespace(), &ApiResource::erase::<ApiPod>(&()));
+        let found = with_timeout(operation, api.list(params)).await;
+        self.report_result(operation, Selection::Others, found).await
     }
 
     /// Watches for changes after a list.
@@ -304,6 +367,10 @@ pub(crate) async fn is_pod_missing(config: &LabelConfig, name: &str) -> bool {
     // The name can come from a store, and becomes a part of the request's path.
     check_pod_name(name).is_ok()
         && matches!(Pods::for_dry_runs(config.clone()).get(Selection::Others, name).await, Ok(None))
+}
+
+fn params_of_next_page(params: ListParams, page: &ListMeta) -> Option<ListParams> {
+    page.continue_.as_ref().filter(|token| !token.is_empty()).map(|token| params.continue_token(token))
 }
 
 fn in_core_group(event: Event) -> CoreEvent {

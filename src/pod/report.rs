@@ -22,8 +22,15 @@ pub enum KubernetesReport {
     Published(OpId),
     /// The search for pods with another lock has a new result.
     LockChecked(LockCheck),
-    /// A pod with another lock has seen this term, which is higher than those reported before.
-    TermOfOtherLock(Term),
+    /// This candidate leads, but the pods that it has waited for had a term that its own does not exceed.
+    TermFell {
+        /// Their highest term.
+        seen: Term,
+        /// The term this candidate leads.
+        mine: Term,
+    },
+    /// This candidate leads, but the API server keeps refusing its pod the leader's label.
+    LeaderUnlabelled(ApiFault),
     /// Whether the pod's condition `Ready` is true. `None`: that is not known any more.
     PodReady(Option<bool>),
     /// The pod turns out to be a Job's, or is being deleted.
@@ -61,6 +68,31 @@ pub enum KubernetesReport {
         /// The other election.
         election: String,
     },
+}
+
+impl KubernetesReport {
+    /// The note, if this deserves a Warning event.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        if let Self::LeaderUnlabelled(fault) = self {
+            return Some(format!(
+                "this pod leads but cannot get the leader's label, so a Service that selects the label has no endpoint: {}. \
+                 Apply the Role and the admission policies that belong to this pod's settings; kubectl rollout undo does \
+                 not restore them",
+                fault.message
+            ));
+        }
+        let Self::TermFell { seen, mine } = self else { return None };
+        Some(format!(
+            "the earlier pods had reached the term {}/{}, which this leader's {}/{} does not exceed, so a resource that \
+             compares fencing tokens may refuse it; give all pods --epoch {} (election.epoch in the charts)",
+            seen.epoch,
+            seen.token,
+            mine.epoch,
+            mine.token,
+            seen.epoch.0.saturating_add(1),
+        ))
+    }
 }
 
 /// How long the pod will run. The label's watch and that of `--app-health pod` both report this, because either may be off.

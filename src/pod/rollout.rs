@@ -1,96 +1,92 @@
 //! Finds the pods that a rollout would remove once this sidecar's pod is ready.
 
-use k8s_openapi::api::core::v1::Pod as ApiPod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::Api;
-use kube::api::{ApiResource, ListParams, ObjectList};
+use super::LabelConfig;
+use super::metadata::PodMetadata;
+use super::pods::{PodSearch, Pods};
+use super::revision::TemplateRevision;
+use crate::stores::kubernetes::ApiFault;
 
-use super::access::Access;
-use super::status::{PodObject, PodState};
-use super::{LabelConfig, Labels};
-use crate::election::PodCondition;
-use crate::stores::kubernetes::{ApiFault, ApiOperation, with_timeout};
+/// Lists the pods of other revisions. The check of the locks makes the same requests, and reports their failures.
+pub(crate) struct OtherRevisions(Pods);
 
-const OPERATION: ApiOperation = ApiOperation::List;
-/// The labels in which a Deployment, a `StatefulSet` or `DaemonSet`, and Argo Rollouts give a pod its revision.
-/// `--pod-revision` cannot replace them, because it may have any value, and does not give the other pods' revisions.
-const REVISION_LABELS: [&str; 3] = ["pod-template-hash", "controller-revision-hash", "rollouts-pod-template-hash"];
-/// A response holds whole pods, so it must be short. The first pod nearly always decides.
-const PAGE_SIZE: u32 = 8;
-
-/// The revision of a pod's template.
-pub(crate) struct TemplateRevision {
-    label: &'static str,
-    hash: String,
-    workload: Option<String>,
-    pub(crate) is_of_stateful_set: bool,
+/// This pod's part in a rollout.
+pub(crate) struct Rollout {
+    revision: TemplateRevision,
+    /// The rollout may rename the election, or add it to the workload.
+    may_change_election: bool,
 }
 
-impl TemplateRevision {
-    /// `None`: the pod has no rollouts, like that of a Job.
-    fn of(pod: &ObjectMeta) -> Option<Self> {
-        let labels = pod.labels.as_ref()?;
-        let (label, hash) = REVISION_LABELS.into_iter().find_map(|label| Some((label, labels.get(label)?)))?;
-        let owner = pod.owner_references.iter().flatten().find(|owner| owner.controller == Some(true));
-        // A ReplicaSet is named after its workload and its revision.
-        let workload = owner.map(|owner| owner.name.strip_suffix(hash).unwrap_or(&owner.name).to_owned());
-        let is_of_stateful_set = owner.is_some_and(|owner| owner.kind == "StatefulSet");
-        Some(Self { label, hash: hash.clone(), workload, is_of_stateful_set })
+impl Rollout {
+    pub(crate) const fn is_of_stateful_set(&self) -> bool {
+        self.revision.is_of_stateful_set
     }
-}
 
-/// Lists the election's pods of other revisions. The labeller makes the same requests, and reports their failures.
-pub(crate) struct OtherRevisions {
-    access: Access,
-    labels: Labels,
+    fn includes(&self, pod: &PodMetadata) -> bool {
+        self.revision.shares_workload(pod.revision.as_ref())
+    }
 }
 
 impl OtherRevisions {
     pub(crate) fn new(config: &LabelConfig) -> Self {
-        Self { access: Access::new(config.pod.clone()), labels: config.labels.clone() }
+        Self(Pods::for_dry_runs(config.clone()))
     }
 
-    /// This pod's revision, if there is a pod to protect: a ready pod of its workload that has another revision.
-    pub(crate) async fn find_rollout(&mut self) -> Result<Option<TemplateRevision>, ApiFault> {
-        let own = self.list(&ListParams::default().fields(&self.access.own_selector())).await?;
-        let own = own.items.first().ok_or_else(|| self.access.no_such_pod(OPERATION))?;
-        let Some(revision) = TemplateRevision::of(&own.metadata) else { return Ok(None) };
-        let TemplateRevision { label, hash, workload, .. } = &revision;
-        let of_workload = |pod: &ObjectMeta| TemplateRevision::of(pod).is_some_and(|it| it.workload == *workload);
-        if !self.any_is_ready(&format!("{label},{label}!={hash}"), of_workload).await? {
+    /// `None` unless there is a pod to protect: a ready pod of this workload that has another revision.
+    pub(crate) async fn find_rollout(&mut self) -> Result<Option<Rollout>, ApiFault> {
+        let own = self.0.own_for_lock_check().await?;
+        let may_change_election = self.0.template_names_election(&own);
+        let Some(revision) = own.revision else { return Ok(None) };
+        let rollout = Rollout { revision, may_change_election };
+        if !self.have_ready_pod(&rollout).await? {
             return Ok(None);
         }
         // In an outage of the store, only the first pod of a rollout has to wait for an older leader to return.
-        let is_first = !self.any_is_ready(&format!("{label}={hash}"), of_workload).await?;
-        Ok((is_first || self.have_leader(&revision).await?).then_some(revision))
+        let of_this_revision = PodSearch::in_election(self.0.labels(), &rollout.revision.same());
+        let is_first = !self.0.any_is_ready(of_this_revision, |pod| rollout.includes(pod)).await?;
+        Ok((is_first || self.have_leader(&rollout).await?).then_some(rollout))
     }
 
-    /// Whether a ready pod of another revision has the leader's label. The pod of a lost node keeps its label.
-    pub(crate) async fn have_leader(&mut self, revision: &TemplateRevision) -> Result<bool, ApiFault> {
-        let (TemplateRevision { label, hash, .. }, Labels { role_key, leader, .. }) = (revision, &self.labels);
-        self.any_is_ready(&format!("{label}!={hash},{role_key}={leader}"), |_| true).await
+    /// Whether only this pod could serve. An outage that makes the older pods unready often does that to this one too.
+    pub(crate) async fn depend_on_this_pod(&mut self, rollout: &Rollout) -> Result<bool, ApiFault> {
+        if self.have_ready_pod(rollout).await? {
+            return Ok(false);
+        }
+        let own = self.0.own_for_lock_check().await?;
+        Ok(self.0.summary(&own).await?.is_some_and(|it| it.is_application_ready))
     }
 
-    async fn any_is_ready(&mut self, selector: &str, counts: impl Fn(&ObjectMeta) -> bool) -> Result<bool, ApiFault> {
-        let Labels { election_key, election, .. } = &self.labels;
-        let selector = format!("{election_key}={election},{selector}");
-        let mut params = ListParams::default().labels(&selector).limit(PAGE_SIZE);
-        loop {
-            let page = self.list(&params).await?;
-            let mut pods = page.items.into_iter().filter(|pod| counts(&pod.metadata)).map(PodState::read);
-            if pods.any(|pod| pod.condition == PodCondition::Ready && pod.ends_by.is_none()) {
-                return Ok(true);
-            }
-            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-            if params.continue_token.is_none() {
-                return Ok(false);
+    async fn have_ready_pod(&mut self, rollout: &Rollout) -> Result<bool, ApiFault> {
+        let search = PodSearch::in_election(self.0.labels(), &rollout.revision.others());
+        Ok(self.0.any_is_ready(search, |pod| rollout.includes(pod)).await?
+            || self.any_is_ready_outside_election(rollout, |_| true).await?)
+    }
+
+    /// Whether a ready pod of another revision does the work: it has the leader's label, or is in no election. The pod of
+    /// a lost node keeps its label.
+    pub(crate) async fn have_leader(&mut self, rollout: &Rollout) -> Result<bool, ApiFault> {
+        let labels = self.0.labels().clone();
+        let search = PodSearch::in_election(&labels, &format!("{},{}", rollout.revision.others(), labels.of_leader()));
+        Ok(self.0.any_is_ready(search, |_| true).await?
+            || self.any_is_ready_outside_election(rollout, |pod| pod.leads(&labels) || !pod.has_election()).await?)
+    }
+
+    async fn any_is_ready_outside_election(
+        &mut self,
+        rollout: &Rollout,
+        counts: impl Fn(&PodMetadata) -> bool,
+    ) -> Result<bool, ApiFault> {
+        let labels = self.0.labels().clone();
+        let search = || PodSearch::outside_election(&labels, &rollout.revision.others_of_workload());
+        let counts = |pod: &PodMetadata| rollout.includes(pod) && counts(pod);
+        // This can select all pods of the namespace, and nearly always none of them counts. Their metadata shows that.
+        let mut by_metadata = search();
+        while rollout.may_change_election
+            && let Some(pod) = self.0.next(&mut by_metadata).await?
+        {
+            if counts(&pod) {
+                return self.0.any_is_ready(search(), counts).await;
             }
         }
-    }
-
-    async fn list(&mut self, params: &ListParams) -> Result<ObjectList<PodObject>, ApiFault> {
-        let client = self.access.clients(OPERATION).await?.calls;
-        let api = Api::namespaced_with(client, self.access.namespace(), &ApiResource::erase::<ApiPod>(&()));
-        with_timeout(OPERATION, api.list(params)).await.inspect_err(|fault| self.access.drop_failed_clients(fault))
+        Ok(false)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The labeller's watch cannot do this: it has only the metadata, and does not run when the pod is not labelled.
 
-use k8s_openapi::api::core::v1::Pod as ApiPod;
+use k8s_openapi::api::core::v1::{ContainerStateRunning, Pod as ApiPod, Probe};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{ApiResource, ListParams, Object};
 use kube::{Api, Client};
@@ -18,6 +18,7 @@ use super::report::{KubernetesReport, PodLife};
 use crate::election::PodCondition;
 use crate::stores::kubernetes::{ApiFault, ApiOperation, Clients, with_timeout};
 use crate::time::WallTime;
+use crate::timestamps::wall_time;
 
 /// The kind of all calls in this file, for logs and metrics.
 const OPERATION: ApiOperation = ApiOperation::Status;
@@ -98,28 +99,32 @@ pub(super) type PodObject = Object<PodSpec, PodStatus>;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct PodSpec {
-    containers: Vec<ContainerSpec>,
-    init_containers: Option<Vec<ContainerSpec>>,
+    pub(super) containers: Vec<ContainerSpec>,
+    pub(super) init_containers: Option<Vec<ContainerSpec>>,
     ephemeral_containers: Option<Vec<ContainerSpec>>,
     host_network: Option<bool>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ContainerSpec {
-    name: String,
+pub(super) struct ContainerSpec {
+    pub(super) name: String,
+    pub(super) command: Option<Vec<String>>,
+    pub(super) args: Option<Vec<String>>,
+    pub(super) readiness_probe: Option<Probe>,
     restart_policy: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct PodStatus {
-    conditions: Option<Vec<Condition>>,
-    container_statuses: Option<Vec<ContainerStatus>>,
+    pub(super) conditions: Option<Vec<Condition>>,
+    pub(super) container_statuses: Option<Vec<ContainerStatus>>,
+    pub(super) init_container_statuses: Option<Vec<ContainerStatus>>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
-struct Condition {
+pub(super) struct Condition {
     r#type: String,
     status: String,
     reason: Option<String>,
@@ -127,27 +132,31 @@ struct Condition {
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ContainerStatus {
-    name: String,
+pub(super) struct ContainerStatus {
+    pub(super) name: String,
     #[serde(default)]
     restart_count: u32,
     #[serde(default)]
-    ready: bool,
+    pub(super) ready: bool,
     started: Option<bool>,
     #[serde(default)]
     state: StateObject,
 }
 
+impl ContainerStatus {
+    /// `None` unless it runs.
+    pub(super) fn started_at(&self) -> Option<WallTime> {
+        wall_time(self.state.running.as_ref()?.started_at.as_ref()?.0)
+    }
+}
+
 /// At most one of the fields is set.
 #[derive(Clone, Debug, Default, Deserialize)]
 struct StateObject {
-    running: Option<Empty>,
+    running: Option<ContainerStateRunning>,
     terminated: Option<Terminated>,
     waiting: Option<Waiting>,
 }
-
-#[derive(Clone, Debug, Deserialize)]
-struct Empty {}
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -164,8 +173,8 @@ struct Waiting {
 }
 
 impl PodState {
-    pub(super) fn read(pod: PodObject) -> Self {
-        let PodStatus { conditions, container_statuses } = pod.status.unwrap_or_default();
+    fn read(pod: PodObject) -> Self {
+        let PodStatus { conditions, container_statuses, .. } = pod.status.unwrap_or_default();
         let statuses = container_statuses.unwrap_or_default();
         let container = |name: String| {
             let status = statuses.iter().find(|status| status.name == name);
@@ -193,7 +202,7 @@ impl PodState {
 
 /// A kubelet sets `Ready` from `ContainersReady` and the readiness gates. When it is silent, the node controller sets
 /// `Ready` to false, and leaves the rest as it is.
-fn read_condition(conditions: &[Condition]) -> PodCondition {
+pub(super) fn read_condition(conditions: &[Condition]) -> PodCondition {
     let find = |name: &str| conditions.iter().find(|it| it.r#type == name);
     let containers_are_ready = find("ContainersReady").is_some_and(|it| it.status == "True");
     match find("Ready") {
@@ -212,7 +221,7 @@ impl ContainerState {
                 Self::Ended { exit_code: *exit_code, reason: printable(reason) }
             }
             // A kubelet always sends `started`. Programs that only imitate a kubelet may not.
-            StateObject { running: Some(Empty {}), .. } => {
+            StateObject { running: Some(_), .. } => {
                 Self::Running { started: status.started.unwrap_or(true), ready: status.ready }
             }
             // When no field is set, the container waits.

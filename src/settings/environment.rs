@@ -22,8 +22,8 @@ pub struct ProcessEnvironment {
     pub store: StoreEnvironment,
     /// The host name: the pod's name, in Kubernetes.
     pub host_name: String,
-    /// Whether `BELLWETHER_POD_ELECTION` is set and empty.
-    pub pod_lacks_election_label: bool,
+    /// The text of `BELLWETHER_POD_ELECTION`, which can be empty.
+    pub pod_election: Option<String>,
     /// Whether `BELLWETHER_POD_JOB` names a Job.
     pub pod_is_of_job: bool,
     /// What `BELLWETHER_TRIAL_ETCD_RECOVERY` says.
@@ -49,7 +49,7 @@ impl ProcessEnvironment {
         Self {
             store: StoreEnvironment::read(),
             host_name: nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned(),
-            pod_lacks_election_label: std::env::var_os(POD_ELECTION_VARIABLE).is_some_and(|label| label.is_empty()),
+            pod_election: std::env::var(POD_ELECTION_VARIABLE).ok(),
             pod_is_of_job: text_of(POD_JOB_VARIABLE).is_some(),
             trial_etcd: std::env::var_os(TRIAL_ETCD_VARIABLE)
                 .map(|_| TrialEtcd { recovery: text_of(TRIAL_ETCD_VARIABLE) }),

@@ -101,7 +101,9 @@ pub(super) fn parse_pod_label(
     };
     let asked = mode == Some(Mode::On) || matches!(api_server, ApiServerAccess::Kubeconfig(_));
     let pod = pod.pod_at(api_server, names, faults)?;
-    Some(PodLabelConfig::On(Box::new(LabelConfig { pod, asked, labels: labels? })))
+    let labels = labels?;
+    let started_with_election_label = environment.pod_election.as_ref() == Some(&labels.election);
+    Some(PodLabelConfig::On(Box::new(LabelConfig { pod, asked, started_with_election_label, labels })))
 }
 
 /// Whether a setting names the pod or its label.

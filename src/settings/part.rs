@@ -45,7 +45,7 @@ pub(super) fn parse_part(
 /// `kubectl debug --copy-to` drops all labels, so that the copy does no work. A pod with a revision is no such copy: it
 /// belongs to a workload whose template lacks the label, and its sidecar adds that.
 pub(super) fn observe_without_election_label(config: &mut Config, environment: &ProcessEnvironment) {
-    if !environment.pod_lacks_election_label || config.election.pod_revision.is_some() {
+    if environment.pod_election.as_deref() != Some("") || config.election.pod_revision.is_some() {
         return;
     }
     config.election.part = Participation::Observer;
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn a_pod_without_any_label_only_observes() {
-        let unlabelled = ProcessEnvironment { pod_lacks_election_label: true, ..in_a_pod() };
+        let unlabelled = ProcessEnvironment { pod_election: Some(String::new()), ..in_a_pod() };
         let copy = parse_in(&unlabelled, "--app-health pod").expect("the settings are valid");
         assert_eq!((copy.election.part, copy.app_health), (Participation::Observer, None));
         assert_eq!(copy.pod_label, PodLabelConfig::Off(LabelOffReason::NoElectionLabel));

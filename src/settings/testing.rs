@@ -19,7 +19,7 @@ pub(crate) fn outside_a_cluster() -> ProcessEnvironment {
             runs_credential_plugin: false,
         },
         host_name: "web-0".into(),
-        pod_lacks_election_label: false,
+        pod_election: None,
         pod_is_of_job: false,
         trial_etcd: None,
         has_term: false,

@@ -13,13 +13,14 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::OptionFuture;
 use signal_hook::consts::{SIGINT, SIGTSTP};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
 use tracing::{info, warn};
 
 pub use self::config::{Config, Preference};
 pub use self::error::SidecarError;
 use self::locks::SidecarLocks;
+use self::rollout_gate::FirstProbe;
 use self::start::random;
 use self::state_dir::StateDir;
 use crate::api::{HttpError, Shared};
@@ -68,6 +69,7 @@ struct Process {
     command_probes: Option<CommandProbes>,
     /// `--app-health` may probe the command, which then never starts. False after a success or a warning.
     may_await_own_command: bool,
+    first_probe: watch::Sender<FirstProbe>,
     locks: SidecarLocks,
     shared: Arc<Shared>,
     metrics: Arc<Metrics>,
@@ -191,6 +193,7 @@ impl Process {
                 if matches!(event, Event::Stop | Event::WorkFinished { .. }) {
                     self.app_probes.stopping(StopReason::Finished);
                 }
+                self.first_probe.send_if_modified(|probe| probe.on_event(&event));
                 if let Event::AppHealth(health) = event {
                     self.locks.client.set_health(health == AppHealth::Healthy);
                     self.may_await_own_command = false;
@@ -242,6 +245,9 @@ impl Process {
         }
         self.metrics.observe_api_server(&report);
         self.reporter.report_api_server(&report);
+        if let Some(note) = report.warning() {
+            self.pod_label.warn(note);
+        }
         if let KubernetesReport::LockChecked(check) = report {
             Turn::Event(Event::LockChecked(check))
         } else {

@@ -6,12 +6,12 @@ use futures_util::future::OptionFuture;
 use rustls::crypto::GetRandomFailed;
 use rustls::crypto::ring::default_provider;
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use super::locks::SidecarLocks;
-use super::rollout_gate::RolloutGate;
+use super::rollout_gate::{FirstProbe, RolloutGate};
 use super::state_dir::{BOOT_ID, StateDir};
 use super::{Config, Preference, Process, SidecarError};
 use crate::api::{
@@ -19,7 +19,7 @@ use crate::api::{
     install_sigcont_handler, listen_on, raise_open_file_limit,
 };
 use crate::clock;
-use crate::driver::Election;
+use crate::driver::{Election, ElectionConfig};
 use crate::election::{AppHealthCheck, HeartbeatKey, Participation, Peer, Recovery, Settings};
 use crate::health::{AppHealthConfig, AppProbes, CommandProbes};
 use crate::heartbeat::{Heartbeat, HeartbeatConfig};
@@ -27,7 +27,7 @@ use crate::ids::{Address, Nonce};
 use crate::input::HumanDuration;
 use crate::jobs::Jobs;
 use crate::leader_port::{self, BoundPort, LeaderPortConfig};
-use crate::pod::{PodLabel, PodLabelConfig};
+use crate::pod::{Contender, PodLabel, PodLabelConfig};
 use crate::signals::{Signals, restore_default_sigchld};
 use crate::survey::{Obstacles, StoreReader, Suspicion, warn_of_long_waits, warn_of_missing_holder};
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
@@ -50,17 +50,16 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         OptionFuture::from(config.heartbeat.as_ref().map(bind_heartbeat)).await.transpose()?.unzip();
     let nonce = Nonce(random()?);
     let lock = me.store.lock(&me.identity, nonce, &me.timings)?;
-    let pod_label = PodLabel::start(&config.pod_label, &me.identity, me.part);
     let sign_of_life = lock.sign_of_life().map(|file| file.try_clone_to_owned());
     let locks = state_dir.iter().map(StateDir::try_clone_lock).chain(sign_of_life);
     let locks = locks.collect::<Result<_, _>>().map_err(SidecarError::Descriptors)?;
     let work = Work::new(config.work.as_ref(), me, locks)?;
     let recovery = state_dir.as_mut().map_or(Recovery::Nothing, StateDir::inherit);
     let (remembers, key) = (state_dir.is_some(), peer.as_ref().map(|peer| peer.key));
-    let settings =
-        Settings { nonce, recovery: recovery.clone(), remembers, heartbeat: peer, ..settings(config, &pod_label)? };
+    let settings = Settings { nonce, recovery: recovery.clone(), remembers, heartbeat: peer, ..settings(config)? };
     let election = Election::new(lock, settings);
-    let metrics = Metrics::new(&me.name().name, &me.timings, api_server_use(config, &pod_label));
+    let pod_label = PodLabel::start(&config.pod_label, contender(config, &election));
+    let metrics = Metrics::new(&me.name().name, &me.timings, api_server_use(config));
     let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
     let heartbeat = heartbeat_port.zip(key).zip(metrics.heartbeat_refusals());
     let (commander, commands) = mpsc::channel(COMMANDS_MAX);
@@ -76,9 +75,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     log_start(config, &local_api, &telemetry);
     Reporter::announce_label(&config.pod_label);
     let mut listeners = serve(local_api, telemetry, &shared);
-    if let Some(gate) = RolloutGate::new(config, Arc::clone(&shared), state_dir.as_ref()) {
-        listeners.spawn(gate.run(pod_label.warner()));
-    }
+    let first_probe = start_gate(config, &shared, state_dir.as_ref(), &pod_label, &mut listeners);
     let first_view = Arc::clone(&election.views().borrow());
     let leader_port =
         bound_port.map(|port| port.serve(me.name(), Arc::clone(&shared), &metrics, first_view, port_files));
@@ -92,6 +89,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         orphans: OrphanReaper::new(clock::now().boot),
         app_probes,
         command_probes: config.command_health.as_ref().map(|(probe, delay)| CommandProbes::new(probe, *delay)),
+        first_probe,
         may_await_own_command: config.runs_a_command() && matches!(config.app_health, Some(AppHealthConfig::Probed(_))),
         locks,
         shared,
@@ -121,6 +119,20 @@ fn serve(local_api: BoundServer, telemetry: BoundServer, shared: &Arc<Shared>) -
     listeners.spawn(telemetry.serve(Arc::clone(shared)));
     listeners.spawn(follow_jobs(Arc::clone(shared)));
     listeners
+}
+
+fn start_gate(
+    config: &Config,
+    shared: &Arc<Shared>,
+    state_dir: Option<&StateDir>,
+    pod_label: &PodLabel,
+    tasks: &mut JoinSet<HttpError>,
+) -> watch::Sender<FirstProbe> {
+    let first_probe = FirstProbe::of(config);
+    if let Some(gate) = RolloutGate::new(config, Arc::clone(shared), state_dir, first_probe.subscribe()) {
+        tasks.spawn(gate.run(pod_label.warner()));
+    }
+    first_probe
 }
 
 /// Starts the tasks that explain why nobody leads.
@@ -202,7 +214,12 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
     );
 }
 
-fn settings(config: &Config, pod_label: &PodLabel) -> Result<Settings, SidecarError> {
+fn contender(config: &Config, election: &Election) -> Contender {
+    let ElectionConfig { identity, part, epoch, .. } = config.election.clone();
+    Contender { identity, part, epoch, runs_command: config.runs_a_command(), views: election.views() }
+}
+
+fn settings(config: &Config) -> Result<Settings, SidecarError> {
     let application = match &config.app_health {
         None => AppHealthCheck::NotChecked,
         Some(AppHealthConfig::Probed(_)) => AppHealthCheck::Checked,
@@ -210,20 +227,20 @@ fn settings(config: &Config, pod_label: &PodLabel) -> Result<Settings, SidecarEr
     };
     let Preference { priority, prefer_after } = config.preference;
     Ok(Settings {
-        lock_check: pod_label.first_lock_check(),
+        lock_check: config.pod_label.first_lock_check(config.election.part),
         is_of_job: config.pod_is_of_job,
         priority,
         prefer_after,
         address: config.leader_port.as_ref().map(LeaderPortConfig::address),
-        publishes: pod_label.is_on(),
+        publishes: config.pod_label.is_on(),
         works: config.work.is_some(),
         application,
         ..config.election.settings(random()?)
     })
 }
 
-fn api_server_use(config: &Config, pod_label: &PodLabel) -> ApiServerUse {
-    if pod_label.is_on() {
+fn api_server_use(config: &Config) -> ApiServerUse {
+    if config.pod_label.is_on() {
         ApiServerUse::Label
     } else if matches!(config.app_health, Some(AppHealthConfig::Pod(_)))
         || config.election.lock().api_server().is_some()

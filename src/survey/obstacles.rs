@@ -54,6 +54,7 @@ impl Obstacles {
             never = self.repeat(|| self.unusable_store(), &record_event) => never,
             never = self.repeat(|| self.reset_store(), &record_event) => never,
             never = self.repeat(|| self.stopped_work(), &record_event) => never,
+            never = self.repeat(|| self.long_wait_for_pods(), &record_event) => never,
         }
     }
 
@@ -90,10 +91,11 @@ impl Obstacles {
             }
             let cause = self.test_store().await;
             let view = Arc::clone(&self.views.borrow());
-            if !is_reset(&view)
-                && let Some(cause) = cause.or_else(|| view.ability.blocked().map(NotLeading::sentence))
-            {
-                return format!("this sidecar cannot use {}: {cause}", self.me.lock().title);
+            match (cause, view.ability.blocked()) {
+                // A reset has its own event.
+                (_, Some(NotLeading::StoreReset)) | (None, None) => {}
+                (Some(cause), _) => return format!("this sidecar cannot use {}: {cause}", self.me.lock().title),
+                (None, Some(why)) => return format!("this sidecar cannot lead: {}", why.sentence()),
             }
             sleep(RETEST_DELAY).await;
             // An election of observers never has a leader, and must not keep its store busy with tests.
@@ -147,6 +149,12 @@ impl Obstacles {
         why_stopped(&view).expect("the condition requires a reason")
     }
 
+    /// A rollout that removes the other pods ends the wait by itself, unless it waits for this pod.
+    async fn long_wait_for_pods(&self) -> String {
+        let view = self.wait_until_lasting(WORK_DELAY, |view| wait_for_pods(view).is_some()).await;
+        wait_for_pods(&view).expect("the condition requires a wait")
+    }
+
     /// Returns a view with this condition, after all views have had it for this time.
     async fn wait_until_lasting(&self, time: Duration, condition: impl Fn(&View) -> bool + Copy) -> Arc<View> {
         loop {
@@ -163,6 +171,22 @@ impl Obstacles {
             Ok(view) => view,
             Err(_election_ended) => std::future::pending().await,
         }
+    }
+}
+
+/// Which pod this replica waits for, and why.
+fn wait_for_pods(view: &View) -> Option<String> {
+    const FOR_FORMER_LEADER: &str = "an older pod that has led is still terminating, and this sidecar's lock does not show \
+                                     whether both use the same store; this sidecar waits until that pod has gone";
+    match (&view.ability, &view.second_lock) {
+        (Ability::Waits(_), Some(why @ NotLeading::OtherLock(_))) => Some(format!(
+            "{}. Until then it grants no job, named lock or shard, so an application that needs a named lock to start stalls \
+             the rollout: scale the workload to 0 and up again",
+            why.sentence()
+        )),
+        // Every other part of the check of the pods ends sooner.
+        (Ability::Waits(_), Some(NotLeading::Starting)) if is_connected(view) => Some(FOR_FORMER_LEADER.to_owned()),
+        _ => None,
     }
 }
 

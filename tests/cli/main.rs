@@ -16,3 +16,4 @@ mod run;
 mod scripts;
 mod service;
 mod stray_characters;
+mod timings;

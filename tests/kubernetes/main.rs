@@ -17,6 +17,7 @@ mod lease;
 mod lease_policy;
 mod order;
 mod other_lock;
+mod other_revision;
 mod pods;
 mod readiness;
 mod rights;

@@ -1,24 +1,35 @@
 //! When `/readyz?gate=rollout` passes. tests/node has the rollouts themselves.
 
+use std::thread;
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use serde_json::json;
 use support::etcd::{EtcdOptions, EtcdServer};
+use support::kubernetes::PodOptions;
 use support::{HttpClient, PATIENCE, SidecarOptions, wait_for};
 
-use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, pod_options};
+use crate::fixture::{ACCOUNT, ELECTION, LONG_LEASE, PodFixture, SHORT_VALIDITY, pod_options};
 
-const GATE: &str = "/readyz?gate=rollout";
-const HASH: &str = "pod-template-hash";
+pub const GATE: &str = "/readyz?gate=rollout";
+pub const HASH: &str = "pod-template-hash";
 const IS_HELD: &str = "this pod stays unready";
 
 /// The ready pod `old` leads. It has the revision 1 in this label.
-async fn with_old_leader(label: &str) -> Result<PodFixture> {
+pub async fn with_old_leader(label: &str) -> Result<PodFixture> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
     fixture.create(&pod_options("old").labelled(label, "1"))?;
     fixture.admin().write_conditions(&fixture.namespace, "old", true, true)?;
     fixture.start("old", |options| options)?;
     fixture.wait_until_settled()?;
     Ok(fixture)
+}
+
+/// The pod's template names this election.
+pub fn renamed(election: &str) -> impl FnOnce(SidecarOptions) -> SidecarOptions {
+    move |options| {
+        SidecarOptions { election: election.to_owned(), ..options }.with_env("BELLWETHER_POD_ELECTION", election)
+    }
 }
 
 fn start_without_etcd(
@@ -33,7 +44,7 @@ fn start_without_etcd(
 }
 
 /// The owner does not exist, so the garbage collector would delete the pod if it knew the API group.
-fn set_owner(fixture: &PodFixture, pod: &str, kind: &str, name: &str) -> Result<()> {
+pub fn set_owner(fixture: &PodFixture, pod: &str, kind: &str, name: &str) -> Result<()> {
     let owner = json!({"apiVersion": "unknown.example/v1", "kind": kind, "name": name, "uid": "1", "controller": true});
     let patch = json!({"metadata": {"ownerReferences": [owner]}});
     fixture.admin().merge_patch_pod(&fixture.namespace, pod, &patch).map(drop)
@@ -43,7 +54,7 @@ fn probe(fixture: &mut PodFixture, pod: &str, path: &str) -> Result<u16> {
     Ok(HttpClient::new(fixture.sidecar(pod)?.telemetry(), PATIENCE).get(path)?.status)
 }
 
-fn passes(fixture: &mut PodFixture, pod: &str) -> Result<()> {
+pub fn passes(fixture: &mut PodFixture, pod: &str) -> Result<()> {
     wait_for(&format!("the probe of {pod} passes"), || Ok(probe(fixture, pod, GATE)? == 200))
 }
 
@@ -57,8 +68,8 @@ fn is_held(fixture: &mut PodFixture, pod: &str) -> Result<String> {
 async fn a_new_revision_is_ready_once_it_can_use_the_store_and_then_also_after_a_restart() -> Result<()> {
     let mut fixture = with_old_leader(HASH).await?;
     let state = tempfile::tempdir()?;
-    // The gate must not wait for the application, whose health can depend on the pod's readiness.
-    let flags = ["--state-dir", &state.path().to_string_lossy(), "--app-health", "tcp://127.0.0.1:1"];
+    // The gate must not wait for this kind of health, which can depend on the pod's readiness.
+    let flags = ["--state-dir", &state.path().to_string_lossy(), "--app-health", "pod"];
     start_without_etcd(&mut fixture, "new", (HASH, "2"), |options| options.with(&flags))?;
     for pod in ["old", "new"] {
         set_owner(&fixture, pod, "StatefulSet", "web")?;
@@ -100,16 +111,84 @@ mod slow {
     use super::*;
 
     #[tokio::test]
+    async fn a_probe_that_has_never_succeeded_stops_a_rollout_also_to_another_election() -> Result<()> {
+        let mut fixture = with_old_leader(HASH).await?;
+        let folder = tempfile::tempdir()?;
+        let file = folder.path().join("healthy");
+        let health = ["--app-health", &format!("file:{}", file.display()), "--app-health-start-grace=31s"];
+        fixture.create(&PodOptions::new("new", ACCOUNT).labelled(HASH, "2").labelled(ELECTION, "new"))?;
+        for pod in ["old", "new"] {
+            set_owner(&fixture, pod, "StatefulSet", "web")?;
+        }
+        fixture.start("new", |options| renamed("new")(options).with(&health))?;
+        let warning = is_held(&mut fixture, "new")?;
+        ensure!(warning.contains("longer than 31s to start"), "{warning}");
+        fixture.sidecar("new")?.wait_for_log("delete this pod")?;
+        std::fs::write(file, "")?;
+        passes(&mut fixture, "new")
+    }
+
+    #[tokio::test]
+    async fn a_lower_epoch_stops_a_rollout_and_does_not_lead_beside_the_old_pods() -> Result<()> {
+        let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
+        for (pod, revision, epoch) in [("old", "1", "--epoch=1"), ("new", "2", "--epoch=0")] {
+            fixture.create(&pod_options(pod).labelled(HASH, revision))?;
+            fixture.admin().write_conditions(&fixture.namespace, pod, true, true)?;
+            fixture.start(pod, |options| options.with(&[epoch]))?;
+            fixture.wait_for_role("old", Some("leader"))?;
+        }
+        ensure!(is_held(&mut fixture, "new")?.contains("--epoch 1"));
+        fixture.resign("old")?;
+        fixture.wait_for_role("old", Some("follower"))?;
+        assert_eq!(probe(&mut fixture, "new", GATE)?, 503);
+        ensure!(fixture.times_logged("new", "leading:")? == 0);
+
+        fixture.create(&pod_options("moved").labelled(HASH, "3"))?;
+        fixture.start("moved", |options| options.with(&["--lock-key=/other"]))?;
+        ensure!(is_held(&mut fixture, "moved")?.contains("--epoch 1"));
+        Ok(())
+    }
+
+    /// The old pods have no sidecar, so none of them ever has the leader's label.
+    #[tokio::test]
+    async fn a_wrong_setting_stops_the_rollout_that_adds_the_sidecar() -> Result<()> {
+        let mut fixture = PodFixture::shared(&[]).await?;
+        fixture.create(&PodOptions::new("old", ACCOUNT).labelled(HASH, "1"))?;
+        fixture.admin().write_conditions(&fixture.namespace, "old", true, true)?;
+        start_without_etcd(&mut fixture, "new", (HASH, "2"), renamed("test"))?;
+        is_held(&mut fixture, "new").map(drop)
+    }
+
+    #[tokio::test]
+    async fn a_later_outage_does_not_continue_a_stopped_rollout() -> Result<()> {
+        let mut fixture = with_old_leader(HASH).await?;
+        start_without_etcd(&mut fixture, "new", (HASH, "2"), |options| options)?;
+        is_held(&mut fixture, "new")?;
+        fixture.sidecar("new")?.wait_for_log("has kept leading")?;
+        fixture.resign("old")?;
+        fixture.wait_for_role("old", Some("follower"))?;
+        // The store is also the database of the application, which is then unready in all pods.
+        fixture.admin().write_conditions(&fixture.namespace, "old", false, false)?;
+        fixture.admin().write_container_state(&fixture.namespace, "new", &json!({"waiting": {}}), 0)?;
+        // After 30 s without a leader, a pod opens its gate if the fault may be the store's.
+        thread::sleep(Duration::from_secs(40));
+        assert_eq!(probe(&mut fixture, "new", GATE)?, 503);
+        fixture.admin().write_container_state(&fixture.namespace, "new", &json!({"running": {}}), 0)?;
+        passes(&mut fixture, "new")
+    }
+
+    #[tokio::test]
     async fn endpoints_of_two_clusters_stop_a_rollout() -> Result<()> {
         let mut fixture = with_old_leader(HASH).await?;
-        let other = EtcdServer::start_with(EtcdOptions { own_id: true, ..EtcdOptions::fast() }).await?;
+        let other = EtcdServer::start_with(EtcdOptions::fast()).await?;
         fixture.create(&pod_options("new").labelled(HASH, "2"))?;
         fixture.start("new", |mut options| {
             options.etcd_endpoints.push(other.endpoint());
-            options
+            // Such a candidate has not joined yet when the gate decides.
+            options.with(&["--app-health", "pod"])
         })?;
-        fixture.sidecar("new")?.wait_for_log("cluster")?;
-        is_held(&mut fixture, "new").map(drop)
+        ensure!(is_held(&mut fixture, "new")?.contains("cluster"));
+        Ok(())
     }
 
     /// The test of the store passes, because the new pod may write.
@@ -138,6 +217,7 @@ mod slow {
         let warning = is_held(&mut fixture, "lease")?;
         ensure!(warning.contains("leases"), "{warning}");
         start_without_etcd(&mut fixture, "etcd", (HASH, "2"), |options| options)?;
+        assert_eq!(probe(&mut fixture, "etcd", GATE)?, 503, "an API server that is starting can refuse a list too");
         passes(&mut fixture, "etcd")?;
         fixture.sidecar("etcd")?.wait_for_log("cannot be listed")?;
         assert_eq!(probe(&mut fixture, "lease", GATE)?, 503);

@@ -1,7 +1,7 @@
 //! An etcd outside the cluster, with client certificates and only the permissions that docs/etcd.md grants.
 
 use std::fs;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
@@ -24,14 +24,7 @@ impl EtcdWithUsers {
     /// Grants the key that the page's table gives for `setup`, and writes the user's certificates and password into `folder`.
     pub fn start(scenario: &Scenario, setup: &str, folder: &Path, options: EtcdOptions) -> Result<Self> {
         let mut etcd = block_on(EtcdCluster::start(EtcdOptions { tls: ClientTls::Mutual, ..options }))?;
-        // Pods reach this machine at the API server's address.
-        let address = [
-            "get",
-            "--namespace=default",
-            "endpointslice/kubernetes",
-            "--output=jsonpath={.endpoints[0].addresses[0]}",
-        ];
-        let host: IpAddr = scenario.kubectl(&address)?.parse()?;
+        let host = scenario.address_of_this_machine()?;
         let server = authority(&etcd)?.server(&["127.0.0.1", "localhost", "etcd.example.com", &host.to_string()])?;
         fs::write(etcd.path("server.crt"), server.cert_pem)?;
         fs::write(etcd.path("server.key"), server.key_pem)?;

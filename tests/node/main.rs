@@ -23,6 +23,7 @@ mod journal;
 mod manual;
 mod namespace_admin;
 mod nodes;
+mod one_change;
 mod postgres;
 mod requests;
 mod reset;

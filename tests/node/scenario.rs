@@ -1,8 +1,9 @@
 //! One scenario is one test: a namespace, a release of the chart in it, and pollers that record who leads.
 
-use std::fs::OpenOptions;
+use std::fs::{self, OpenOptions};
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use support::cluster::Cluster;
 use support::kubernetes::helm::{Helm, HelmOutput, chart};
 use support::kubernetes::{ApiClient, ApiServer, PodSecurity, kubernetes_binary};
 use support::{Audit, PollerOptions, Wait};
+use tempfile::NamedTempFile;
 
 use crate::watching::{PodWatcher, leader, name_of, pods_with_a_sidecar};
 
@@ -23,6 +25,18 @@ const HELM_TIMEOUT: &str = "120s";
 /// The pod of `helm test` starts two containers in turn, and the kubelet waits before it repeats a failed one. On a busy
 /// machine, that can take longer than the chart's default.
 const PATIENT_TEST: [&str; 2] = ["--set", "test.timeoutSeconds=240"];
+/// What Argo CD tells Helm about the cluster.
+const CAPABILITIES: [&str; 2] = [
+    "--kube-version=1.34.3",
+    "--api-versions=monitoring.coreos.com/v1,monitoring.coreos.com/v1/PodMonitor,monitoring.coreos.com/v1/PrometheusRule",
+];
+/// Objects without a namespace would also be those of other scenarios.
+const PRUNED_KINDS: [&str; 4] = [
+    "core/v1/Service",
+    "core/v1/ServiceAccount",
+    "rbac.authorization.k8s.io/v1/Role",
+    "rbac.authorization.k8s.io/v1/RoleBinding",
+];
 /// The usual interval between requests: short enough to see short times without a leader.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -120,6 +134,23 @@ impl Scenario {
         let error = upgraded.err().with_context(|| format!("Helm succeeds with {arguments:?}"))?;
         ensure!(error.to_string().contains("deadline exceeded"), error);
         Ok(())
+    }
+
+    /// Deploys a chart as Argo CD does. Helm does not see the cluster, and objects that the chart no longer has are deleted.
+    pub fn apply_rendered(&self, chart: &Path, arguments: &[String]) -> Result<()> {
+        let mut template = vec!["template", self.release, chart.to_str().context("the path is text")?, "--no-hooks"];
+        template.extend(CAPABILITIES.into_iter().chain(arguments.iter().map(String::as_str)));
+        let file = NamedTempFile::new()?;
+        fs::write(&file, self.helm(&template)?.stdout)?;
+        let pruned = PRUNED_KINDS.map(|kind| format!("--prune-allowlist={kind}")).join(" ");
+        let selector = format!("--selector=app.kubernetes.io/instance={}", self.release);
+        self.shell(&format!("kubectl apply --filename={} --prune {selector} {pruned}", file.path().display())).map(drop)
+    }
+
+    /// Pods reach this machine at the API server's address.
+    pub fn address_of_this_machine(&self) -> Result<IpAddr> {
+        let address = "--output=jsonpath={.endpoints[0].addresses[0]}";
+        Ok(self.kubectl(&["get", "--namespace=default", "endpointslice/kubernetes", address])?.parse()?)
     }
 
     /// `helm test`. Its error has the log of the test's pod, which Helm leaves out.

@@ -102,7 +102,7 @@ pub fn pods_with_a_sidecar(client: &ApiClient, namespace: &str) -> Result<Vec<Va
     let list = client.get(&format!("/api/v1/namespaces/{namespace}/pods"))?.ok()?;
     let has_sidecar = |pod: &&Value| {
         let lists = ["initContainers", "containers"].into_iter().filter_map(|list| pod["spec"][list].as_array());
-        lists.flatten().any(|container| container["name"] == "bellwether")
+        lists.flatten().any(|container| container["name"] == "bellwether" || container["args"][0] == "run")
     };
     Ok(list["items"]
         .as_array()

@@ -2,6 +2,7 @@
 Policies with their bindings, for limits that RBAC cannot express. Empty if they are off or the cluster does not have the kind.
 */}}
 {{- define "bellwether.admissionPolicy" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- if include "bellwether.hasPolicies" . -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
 {{- $policies := list -}}

@@ -1,6 +1,5 @@
 {{/*
-The settings of the deputy, as YAML for fromYaml. Empty if it is off. Values of an older chart (`helm upgrade --reuse-values`) have
-only the keys that the user has set.
+The settings of the deputy, as YAML for fromYaml. Empty if it is off.
 
 `leaseTtl` is the lease as text: the user's, or else the default. `setsLease` is false if the user's own flag or variable has it.
 `impliesLease` is true if the user has chosen no lease. `port` is the heartbeat's: 0 with election.neverLead, because an observer opens none.
@@ -57,6 +56,7 @@ Allows the heartbeat for pods that other policies isolate. A policy isolates the
 and the chart cannot see whether another one does that already. So this one has only the directions that the user has named.
 */}}
 {{- define "bellwether.heartbeatPolicy" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- $directions := (.config.heartbeat | default dict).networkPolicy -}}
 {{- if $directions -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}

@@ -3,7 +3,7 @@ With exec.container there is no sidecar: that container runs its command under `
 variables, ports, mounts and probes. A caller that wraps the container puts the pod's containers into the dict, as `podContainers`.
 */}}
 
-{{/* The name of the wrapped container, or nothing. Values of an older chart (`helm upgrade --reuse-values`) have no `exec`. */}}
+{{/* The name of the wrapped container, or nothing. */}}
 {{- define "bellwether.execName" -}}
 {{- (.config.exec).container | default "" -}}
 {{- end }}
@@ -29,6 +29,20 @@ args: [copy-binary, /shared]
 volumeMounts:
   - {name: bellwether-binary, mountPath: /shared}
 {{ pick (include "bellwether.sidecar" . | fromYaml) "image" "imagePullPolicy" "resources" "securityContext" "terminationMessagePolicy" | toYaml }}
+{{- end }}
+
+{{/*
+A pod's annotations, with the volume of the binary among those that the cluster autoscaler may evict. It removes no node with another
+emptyDir on disk. In memory, the binary would count against the pod's memory limits. Takes a list of the arguments and the annotations.
+*/}}
+{{- define "bellwether.withEvictableBinary" -}}
+{{- $annotations := deepCopy (last .) -}}
+{{- if include "bellwether.execName" (first .) -}}
+  {{- $key := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" -}}
+  {{- $volumes := get $annotations $key | default "" | toString | splitList "," -}}
+  {{- $_ := set $annotations $key (append $volumes "bellwether-binary" | compact | uniq | join ",") -}}
+{{- end -}}
+{{- toYaml $annotations -}}
 {{- end }}
 
 {{/* The flags that `bellwether exec` has besides the sidecar's, as a list. */}}

@@ -51,6 +51,7 @@ upgrade it has the old rights. So the Job gets its own account.
 
 {{/* Fields of the spec of the Job's pod. */}}
 {{- define "bellwether.hookPodSpec" -}}
+{{- include "bellwether.checkArguments" . -}}
 serviceAccountName: {{ include "bellwether.hookName" . | quote }}
 automountServiceAccountToken: {{ eq (include "bellwether.lockKind" .) "lease" }}
 # A Service with the name "bellwether" would add variables that look like settings.

@@ -2,11 +2,14 @@
 {{- define "bellwether.image" -}}
 {{- $image := .config.image -}}
 {{- $registry := $image.registry -}}
-{{- if not (or $registry (regexMatch "^([^/]*[.][^/]*|localhost)/" $image.repository)) -}}
+{{- if not (or $registry (regexMatch "^([^/]*[.:][^/]*|localhost)/" $image.repository)) -}}
   {{- $registry = include "bellwether.globalRegistry" . -}}
   {{- if and (not $registry) (eq $image.repository "bellwether") -}}
     {{- $registry = include "bellwether.releaseRegistry" . -}}
   {{- end -}}
+{{- end -}}
+{{- if and $registry (contains ":" $image.repository) -}}
+  {{- include "bellwether.failOn" (list (printf "an image has the registry %q, but its repository %q names a registry too: remove one of the two" $registry $image.repository)) -}}
 {{- end -}}
 {{- $repository := list $registry $image.repository | compact | join "/" -}}
 {{- if $image.digest -}}

@@ -1,6 +1,5 @@
 {{/*
-The settings of the leader port, as YAML for fromYaml. Empty if it is off. Values of an older chart (`helm upgrade --reuse-values`)
-have only the keys that the user has set.
+The settings of the leader port, as YAML for fromYaml. Empty if it is off.
 
 `routes` is whether the leader's Service sends to it. `forward` is the application's port: 0 if the values do not name it, and with
 election.neverLead. `resigns` is whether a leader resigns when its pod's end begins.
@@ -13,11 +12,11 @@ election.neverLead. `resigns` is whether a leader resigns when its pod's end beg
 {{- if eq (len $service.ports) 1 -}}
   {{- $target = (first $service.ports).targetPort | default (first $service.ports).port -}}
 {{- end -}}
-port: {{ $values.port | default 4042 | int }}
-protocol: {{ $values.protocol | default "tcp" }}
+port: {{ $values.port | int }}
+protocol: {{ $values.protocol }}
 forward: {{ .config.election.neverLead | ternary 0 ($values.forward | default (kindIs "string" $target | ternary 0 $target)) | int }}
-resigns: {{ and (ne (toString $values.resignOnStop) "false") (not .config.election.neverLead) }}
-routes: {{ and (dig "service" true $values) $service.enabled (not (empty $service.ports)) }}
+resigns: {{ and $values.resignOnStop (not .config.election.neverLead) }}
+routes: {{ and $values.service $service.enabled (not (empty $service.ports)) }}
 {{- end -}}
 {{- end }}
 

@@ -1,6 +1,5 @@
-{{/* The kind of the lock. Values of an older chart (`helm upgrade --reuse-values`) do not have it: the lock is then in etcd. */}}
 {{- define "bellwether.lockKind" -}}
-{{- (.config.lock | default dict).kind | default "etcd" -}}
+{{- .config.lock.kind -}}
 {{- end }}
 
 {{/* Whether the lock is in etcd. Empty if it is not. */}}
@@ -10,7 +9,7 @@
 
 {{/* The Lease's name, with lock.kind lease. */}}
 {{- define "bellwether.leaseName" -}}
-{{- (.config.lock | default dict).leaseName | default .config.election.name | default (include "bellwether.name" .) -}}
+{{- .config.lock.leaseName | default .config.election.name | default (include "bellwether.name" .) -}}
 {{- end }}
 
 {{/*
@@ -36,7 +35,7 @@ unknown argument, but ignores an unknown variable.
 {{- define "bellwether.lockFaults" -}}
 {{- $config := (index . 0).config -}}
 {{- $settings := index . 1 -}}
-{{- $lock := $config.lock | default dict -}}
+{{- $lock := $config.lock -}}
 {{- $isLease := eq $settings.lock "lease" -}}
 {{- $faults := list -}}
 {{- if not $settings.usesEtcd -}}
@@ -45,7 +44,7 @@ unknown argument, but ignores an unknown variable.
   {{- end -}}
 {{- end -}}
 {{- if not $isLease -}}
-  {{- range $value, $set := dict "lock.leaseName" $lock.leaseName "lock.flowSchema.enabled" ($lock.flowSchema | default dict).enabled -}}
+  {{- range $value, $set := dict "lock.leaseName" $lock.leaseName "lock.flowSchema.enabled" $lock.flowSchema.enabled -}}
     {{- if $set -}}
       {{- $faults = append $faults (printf "%s is set, but lock.kind is %s, which has no Lease: remove it, or set lock.kind to lease" $value $settings.lock) -}}
     {{- end -}}
@@ -111,8 +110,9 @@ all other service accounts, and in a busy cluster a renewal can come too late. E
 kind.
 */}}
 {{- define "bellwether.flowSchema" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- $has := include "bellwether.has" (dict "root" .root "kind" "flowcontrol.apiserver.k8s.io/v1/FlowSchema" "since" "1.29") -}}
-{{- if and ((.config.lock | default dict).flowSchema | default dict).enabled $has -}}
+{{- if and .config.lock.flowSchema.enabled $has -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: FlowSchema

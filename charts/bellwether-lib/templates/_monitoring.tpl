@@ -5,7 +5,8 @@ The alerts. The object's name has a suffix, because an application's own Prometh
   withoutPods   true if the election is meant to have no pods
 */}}
 {{- define "bellwether.prometheusRule" -}}
-{{- $values := .config.metrics.prometheusRule | default dict -}}
+{{- include "bellwether.checkArguments" . -}}
+{{- $values := .config.metrics.prometheusRule -}}
 {{- if $values.enabled -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -19,7 +20,8 @@ spec:
 
 {{/* The ConfigMap with the dashboard. The optional key `objectName` gives it another name. */}}
 {{- define "bellwether.dashboard" -}}
-{{- $values := .config.metrics.dashboard | default dict -}}
+{{- include "bellwether.checkArguments" . -}}
+{{- $values := .config.metrics.dashboard -}}
 {{- if $values.enabled -}}
 # The dashboard shows every election of a Prometheus: its variables select one. So enable it in only one release per Grafana.
 apiVersion: v1
@@ -52,7 +54,7 @@ other selector has namespace!="". The Prometheus Operator names a scrape job aft
 */}}
 {{- define "bellwether.scopedRules" -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
-{{- $scope := .config.metrics.prometheusRule.scope | default "election" -}}
+{{- $scope := .config.metrics.prometheusRule.scope -}}
 {{- $rules := include "bellwether.rulesFile" . -}}
 {{- if ne $scope "all" -}}
   {{- $namespace := printf "namespace=%q" $settings.namespace -}}

@@ -10,6 +10,7 @@
 
 {{/* Annotations of the pod template; may be empty. */}}
 {{- define "bellwether.podAnnotations" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- if .config.metrics.scrapeAnnotations -}}
 prometheus.io/scrape: "true"
 prometheus.io/port: {{ int .config.telemetry.port | quote }}

@@ -1,4 +1,5 @@
 {{- define "bellwether.podMonitor" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- $monitor := .config.metrics.podMonitor -}}
 {{- if $monitor.enabled -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}

@@ -1,14 +1,14 @@
-{{/* The values for PostgreSQL. Those of an older chart (`helm upgrade --reuse-values`) have no defaults for them. */}}
+{{/* The values for PostgreSQL, under short names. */}}
 {{- define "bellwether.postgres" -}}
-{{- $given := .config.postgres | default dict -}}
-url: {{ dig "url" "" $given | default "" | quote }}
-urlSecret: {{ dig "existingSecret" "" $given | default "" | quote }}
-urlKey: {{ dig "urlKey" "uri" $given | quote }}
-passwordSecret: {{ dig "auth" "existingSecret" "" $given | default "" | quote }}
-passwordKey: {{ dig "auth" "passwordKey" "password" $given | quote }}
-caSecret: {{ dig "tls" "ca" "existingSecret" "" $given | default "" | quote }}
-caConfigMap: {{ dig "tls" "ca" "existingConfigMap" "" $given | default "" | quote }}
-caKey: {{ dig "tls" "ca" "key" "ca.crt" $given | quote }}
+{{- $given := .config.postgres -}}
+url: {{ quote $given.url }}
+urlSecret: {{ quote $given.existingSecret }}
+urlKey: {{ quote $given.urlKey }}
+passwordSecret: {{ quote $given.auth.existingSecret }}
+passwordKey: {{ quote $given.auth.passwordKey }}
+caSecret: {{ quote $given.tls.ca.existingSecret }}
+caConfigMap: {{ quote $given.tls.ca.existingConfigMap }}
+caKey: {{ quote $given.tls.ca.key }}
 {{- end }}
 
 {{- define "bellwether.postgresFaults" -}}

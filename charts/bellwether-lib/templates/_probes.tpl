@@ -4,12 +4,7 @@ which may start only after this probe has succeeded. The command is not in value
 and Kubernetes refuses a probe with two.
 */}}
 {{- define "bellwether.startupProbe" -}}
-{{- $probe := dict -}}
-{{- range $field, $value := .config.sidecar.startupProbe -}}
-  {{- if not (kindIs "invalid" $value) -}}
-    {{- $_ := set $probe $field $value -}}
-  {{- end -}}
-{{- end -}}
+{{- $probe := deepCopy (.config.sidecar.startupProbe | default dict) -}}
 {{- if hasKey $probe "httpGet" -}}
   {{- $_ := set $probe "httpGet" (merge (dict) $probe.httpGet (dict "path" "/readyz" "port" "telemetry")) -}}
 {{- else if and $probe (not (or $probe.exec $probe.tcpSocket $probe.grpc)) -}}
@@ -31,13 +26,13 @@ and Kubernetes refuses a probe with two.
 
 {{/*
 The readiness probe, or nothing. It reaches the sidecar in the same way as the liveness probe: where that is not HTTP, the kubelet may be
-unable to connect. Values of an older chart lack `rolloutGate`, and get the probe. Takes a list of the values and the settings.
+unable to connect. Takes a list of the values and the settings.
 */}}
 {{- define "bellwether.readinessProbe" -}}
 {{- $sidecar := (first .).sidecar -}}
 {{- $request := (include "bellwether.livenessProbe" $sidecar | fromYaml).httpGet -}}
-{{- if and (ne (toString $sidecar.rolloutGate) "false") (last .).labelled $request -}}
-# It stops a rollout whose pods cannot use the store. Standbys pass it, too.
+{{- if and $sidecar.rolloutGate (last .).labelled $request -}}
+# It stops a rollout whose pods could not lead. Standbys pass it, too.
 httpGet:
   {{- merge (dict "path" "/readyz?gate=rollout") $request | toYaml | nindent 2 }}
 # A shorter period records more warnings on terminating pods. A longer one can keep a pod unready after a restart.
@@ -50,7 +45,7 @@ failureThreshold: 1000
 
 {{/* For NOTES.txt. Takes a list of the values and the settings. */}}
 {{- define "bellwether.rolloutGateNotes" -}}
-{{- if and (ne (toString (first .).sidecar.rolloutGate) "false") (not (include "bellwether.readinessProbe" .)) }}
+{{- if and (first .).sidecar.rolloutGate (not (include "bellwether.readinessProbe" .)) }}
 
 WARNING: nothing stops a rollout whose pods cannot use the store, because the rollout gate needs {{ (last .).labelled | ternary "sidecar.livenessProbe.httpGet" "label.enabled" }}.
   Check for a leader after each upgrade. To accept this and hide the warning, set sidecar.rolloutGate to false.

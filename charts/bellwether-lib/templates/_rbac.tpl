@@ -9,6 +9,7 @@
 {{- end }}
 
 {{- define "bellwether.serviceAccount" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- if .config.serviceAccount.create -}}
 apiVersion: v1
 kind: ServiceAccount
@@ -31,6 +32,7 @@ automountServiceAccountToken: false
 {{- end }}
 
 {{- define "bellwether.role" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- include "bellwether.checkPermissionsStay" . -}}
 {{- if and (eq (include "bellwether.hasToken" .) "true") .config.rbac.create -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
@@ -105,6 +107,7 @@ that. Whoever installs admission policies is a cluster administrator, and whoeve
 {{- end }}
 
 {{- define "bellwether.roleBinding" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- if and (eq (include "bellwether.hasToken" .) "true") .config.rbac.create -}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

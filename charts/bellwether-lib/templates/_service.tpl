@@ -9,6 +9,7 @@
 
 {{/* The leader's Service. Empty if it is off or has no ports, and if it can use neither the label nor the leader port. */}}
 {{- define "bellwether.leaderService" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- $service := .config.service.leader -}}
 {{- if include "bellwether.hasLeaderService" . -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}

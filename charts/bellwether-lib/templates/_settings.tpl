@@ -79,9 +79,14 @@ several values, or a value with the cluster.
 {{- toYaml $settings -}}
 {{- end }}
 
-{{/* Whether the sidecar talks to the API server and so has a token for it. */}}
+{{/*
+Whether the sidecar talks to the API server and so has a token for it. The default health check alone gives it none, because users turn the
+label off in order to have no token. An option of that check shows that the user wants it.
+*/}}
 {{- define "bellwether.hasToken" -}}
-{{- or .config.label.enabled (eq (include "bellwether.lockKind" .) "lease") -}}
+{{- $health := .config.appHealth -}}
+{{- $checksPod := or (hasPrefix "pod?" $health.target) (and (eq $health.target "pod") (not (empty $health.containers))) -}}
+{{- or .config.label.enabled (eq (include "bellwether.lockKind" .) "lease") $checksPod -}}
 {{- end }}
 
 {{/* Ends the rendering with a list of faults, unless it is empty. */}}
@@ -91,7 +96,10 @@ several values, or a value with the cluster.
 {{- end -}}
 {{- end }}
 
-{{/* Reports a caller's mistakes in words. Otherwise a later template would fail with a nil pointer. */}}
+{{/*
+Each template that a chart may include begins with this one, directly or through `settings`. It reports a caller's mistakes in words, and
+completes the values once for each dict.
+*/}}
 {{- define "bellwether.checkArguments" -}}
 {{- if not (and (kindIs "map" .) (hasKey . "root") (hasKey . "config")) -}}
   {{- fail "bellwether-lib: pass one dict, as in: include \"bellwether.volumes\" (dict \"root\" $ \"config\" .Values.bellwether)" -}}
@@ -99,9 +107,60 @@ several values, or a value with the cluster.
 {{- if not (kindIs "map" .config) -}}
   {{- fail "bellwether-lib: \"config\" is empty. Add `alias: bellwether` to the dependency in Chart.yaml, and pass .Values.bellwether" -}}
 {{- end -}}
-{{- range $key := list "image" "election" "etcd" "timings" "label" "http" "telemetry" "appHealth" "stateDir" "log" "sidecar" "serviceAccount" "rbac" "admissionPolicy" "service" "metrics" -}}
-  {{- if not (kindIs "map" (get $.config $key)) -}}
-    {{- fail (printf "bellwether-lib: \"config\" has no %q. Pass all values of the dependency (.Values.bellwether), which include the defaults" $key) -}}
+{{- if not .isComplete -}}
+  {{- /* Helm adds `global` to the values of every dependency, so a group that is missing beside it was null. */ -}}
+  {{- range $key := list "image" "election" "etcd" "timings" "label" "http" "telemetry" "appHealth" "stateDir" "log" "sidecar" "serviceAccount" "rbac" "admissionPolicy" "service" "metrics" -}}
+    {{- if not (or (kindIs "map" (get $.config $key)) (and (hasKey $.config "global") (empty (get $.config $key)))) -}}
+      {{- fail (printf "bellwether-lib: \"config\" has no %q. Pass all values of the dependency (.Values.bellwether), which include the defaults" $key) -}}
+    {{- end -}}
+  {{- end -}}
+  {{- include "bellwether.completeValues" (list .config "bellwether.valueRules") -}}
+  {{- $_ := set . "isComplete" true -}}
+{{- end -}}
+{{- end }}
+
+{{/*
+Changes the values in place, so that no other template meets a missing key or null, and refuses a text that has the wrong form. Helm
+deletes a default whose value the user sets to null, and `helm upgrade --reuse-values` lacks the defaults that a new version has added.
+Takes a list of the values, and the name of the template with their rules, which scripts/chart_values.py explains.
+*/}}
+{{- define "bellwether.completeValues" -}}
+{{- $group := dict "values" (first .) "rules" (include (last .) . | fromJson) "path" "" "forms" (include "bellwether.forms" . | fromYaml) -}}
+{{- include "bellwether.failOn" (include "bellwether.completeGroup" $group | fromYamlArray) -}}
+{{- end }}
+
+{{/* Returns the faults as items of a list. `isUnset` says that the whole group was null, and not single values of it. */}}
+{{- define "bellwether.completeGroup" -}}
+{{- $values := .values -}}
+{{- range $key, $rule := .rules -}}
+  {{- $value := index $values $key -}}
+  {{- $isUnset := kindIs "invalid" $value -}}
+  {{- if $rule.group -}}
+    {{- $_ := set $values $key ($value | default dict) -}}
+    {{- include "bellwether.completeGroup" (dict "values" (get $values $key) "rules" $rule.group "path" (print $.path $key ".") "forms" $.forms "isUnset" $isUnset) -}}
+  {{- else if $isUnset -}}
+    {{- $differs := and (hasKey $rule "ifNull") (not $.isUnset) (or (not $rule.beside) (get $values $rule.beside)) -}}
+    {{- $_ := set $values $key (empty $differs | ternary $rule.default $rule.ifNull) -}}
+  {{- else if and (kindIs "map" $value) (not $rule.keepsNulls) -}}
+    {{- include "bellwether.dropNulls" $value -}}
+  {{- else if and $rule.form (not (deepEqual $value $rule.default)) -}}
+    {{- $form := get $.forms $rule.form -}}
+    {{- range kindIs "slice" $value | ternary $value (list $value) -}}
+      {{- if and (kindIs "string" .) (not (regexMatch (printf "^(%s)$" (first $form)) .)) }}
+- {{ printf "%s%s %s %q, which %s" $.path $key (kindIs "slice" $value | ternary "has" "is") . (last $form) | toJson }}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Helm leaves a null for which there is no default. Kubernetes would take it for an empty label, or for a limit of 0. */}}
+{{- define "bellwether.dropNulls" -}}
+{{- range $key, $value := . -}}
+  {{- if kindIs "invalid" $value -}}
+    {{- $_ := unset $ $key -}}
+  {{- else if kindIs "map" $value -}}
+    {{- include "bellwether.dropNulls" $value -}}
   {{- end -}}
 {{- end -}}
 {{- end }}
@@ -212,24 +271,39 @@ several values, or a value with the cluster.
 {{- toYaml (uniq $faults) -}}
 {{- end }}
 
+{{/* The program has the same rules. charts/checks/timings.yaml has the cases on which both must agree. */}}
 {{- define "bellwether.timingFaults" -}}
 {{- $settings := index . 1 -}}
 {{- $timings := $settings.timings -}}
 {{- $ttl := int64 $timings.leaseTtl -}}
 {{- $faults := list -}}
-{{- range $key, $text := omit (index . 0).config.timings "versionGuard" -}}
-  {{- if not (regexMatch "^([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?$" (toString $text)) -}}
-    {{- $faults = append $faults (printf "timings.%s is %q: write the largest unit first, and each unit only once, as in 1m30s" $key (toString $text)) -}}
-  {{- end -}}
-{{- end -}}
 {{- if or (lt $ttl 2000) (gt $ttl 3600000) (mod $ttl 1000) -}}
   {{- $faults = append $faults (printf "timings.leaseTtl is %s: use whole seconds from 2s to 1h" (include "bellwether.span" $ttl)) -}}
 {{- end -}}
-{{- with (index . 0).config.timings.sessionTtl -}}
-  {{- $session := include "bellwether.milliseconds" (dict "text" .) | int64 -}}
-  {{- if or (lt $session 2000) (gt $session 3600000) (mod $session 1000) -}}
-    {{- $faults = append $faults (printf "timings.sessionTtl is %s: use whole seconds from 2s to 1h" .) -}}
+{{- $given := (index . 0).config.timings -}}
+{{- /* The user's own flags and variables may make a pair of timings fit that does not fit in the values. */ -}}
+{{- $own := include "bellwether.extraSettings" (index . 0).config.sidecar | fromYaml -}}
+{{- $session := include "bellwether.milliseconds" (dict "text" $given.sessionTtl "default" (min $ttl (empty $settings.deputy | ternary $ttl 15000))) | int64 -}}
+{{- if and $given.sessionTtl (or (lt $session 2000) (gt $session 3600000) (mod $session 1000)) -}}
+  {{- $faults = append $faults (printf "timings.sessionTtl is %s: use whole seconds from 2s to 1h" $given.sessionTtl) -}}
+{{- else if and (not (pick $own "session-ttl" "safety-margin" "lease-ttl")) $given.safetyMargin (ne $session $ttl) (lt (sub $session $timings.safetyMargin) 600) -}}
+  {{- $faults = append $faults (printf "timings.safetyMargin %s leaves too little of timings.sessionTtl %s, of which a renewal needs 600ms: raise timings.sessionTtl, or lower the margin" $given.safetyMargin (include "bellwether.span" $session)) -}}
+{{- end -}}
+{{- if and (not (pick $own "keepalive-interval" "lease-ttl")) (eq $settings.lock "lease") (lt (int64 $timings.keepaliveInterval) 1000) -}}
+  {{- $faults = append $faults (printf "timings.keepaliveInterval is %s, but the renewals of a Lease must be at least 1s apart: raise it, or raise timings.leaseTtl to 3s or more" (include "bellwether.span" $timings.keepaliveInterval)) -}}
+{{- end -}}
+{{- $health := (index . 0).config.appHealth -}}
+{{- $probe := dict -}}
+{{- /* The default and the least. */ -}}
+{{- range $key, $times := dict "interval" (list 2000 100) "timeout" (list 1000 10) "startGrace" (list 30000 0) -}}
+  {{- $time := include "bellwether.milliseconds" (dict "text" (get $health $key) "default" (first $times)) | int64 -}}
+  {{- $_ := set $probe $key $time -}}
+  {{- if or (lt $time (last $times)) (gt $time 3600000) -}}
+    {{- $faults = append $faults (printf "appHealth.%s is %s: use %s to 1h" $key (get $health $key) (include "bellwether.span" (last $times))) -}}
   {{- end -}}
+{{- end -}}
+{{- if and (not (pick $own "app-health-interval" "app-health-timeout")) (gt $probe.timeout $probe.interval) -}}
+  {{- $faults = append $faults (printf "appHealth.timeout %s > appHealth.interval %s, but a probe must end before the next begins: lower the timeout, or raise the interval" (include "bellwether.span" $probe.timeout) (include "bellwether.span" $probe.interval)) -}}
 {{- end -}}
 {{- range $key := list "keepaliveInterval" "attemptTimeout" "safetyMargin" -}}
   {{- if lt (int64 (get $timings $key)) 10 -}}
@@ -269,11 +343,8 @@ several values, or a value with the cluster.
   {{- $faults = append $faults "appHealth.target is empty, so interval, timeout and startGrace have no effect: set appHealth.target, or remove them" -}}
 {{- end -}}
 {{- $pod := regexMatch "^pod([?]|$)" ($health.target | default "") -}}
-{{- if and $pod (ne $health.target "pod") (not $settings.hasToken) -}}
-  {{- $faults = append $faults (printf "appHealth.target is %s, which needs an API token, and there is none because label.enabled is false: set label.enabled to true, or use a probe, as in http://localhost:8080/healthz" $health.target) -}}
-{{- end -}}
 {{- if and $health.containers (not (hasPrefix "pod?" (include "bellwether.appHealthTarget" (first .)))) -}}
-  {{- $faults = append $faults "appHealth.containers has no effect, because the sidecar does not check its pod. That needs appHealth.target: pod, an API token (label.enabled), no election.neverLead, and no health check in sidecar.extraArgs or extraEnv: correct those, or remove appHealth.containers" -}}
+  {{- $faults = append $faults "appHealth.containers has no effect, because the sidecar does not check its pod. That needs appHealth.target: pod, no election.neverLead, and no health check in sidecar.extraArgs or extraEnv: correct those, or remove appHealth.containers" -}}
 {{- end -}}
 {{- if and $pod (or $health.interval $health.timeout $health.startGrace) -}}
   {{- $faults = append $faults "appHealth.interval, timeout and startGrace are for probes, but appHealth.target is pod, which has none: use a probe, as in http://localhost:8080/healthz, or remove them" -}}

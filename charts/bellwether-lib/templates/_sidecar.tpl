@@ -155,7 +155,7 @@ argument, but ignores an unknown variable. It would run with the long lease and 
 {{- end }}
 
 {{/*
-The target of the application's health check. The default, `pod`, silently becomes empty where it cannot work: without an API
+The target of the application's health check. The default, `pod`, becomes empty where it cannot work: without an API
 token, with election.neverLead, and if the user's own flags or variables set one of the two.
 */}}
 {{- define "bellwether.appHealthTarget" -}}

@@ -46,6 +46,7 @@ One volume for all files of etcd or of PostgreSQL. Rotated Secrets appear in it.
 reads PostgreSQL's for each new connection.
 */}}
 {{- define "bellwether.etcdVolumes" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- $store := include "bellwether.storeOfFiles" . -}}
 {{- $sources := include (printf "bellwether.%sFileSources" $store) . | fromYamlArray -}}
 {{- if $sources -}}
@@ -101,6 +102,7 @@ reads PostgreSQL's for each new connection.
 {{- end }}
 
 {{- define "bellwether.etcdMounts" -}}
+{{- include "bellwether.checkArguments" . -}}
 {{- $store := include "bellwether.storeOfFiles" . -}}
 {{- if include (printf "bellwether.%sFileSources" $store) . | fromYamlArray -}}
 - name: bellwether-{{ $store }}

@@ -6,6 +6,13 @@ For NOTES.txt: what a deputy needs, each wide right that no policy limits, and a
 {{- include "bellwether.execNotes" (list . $settings) -}}
 {{- include "bellwether.deputyNotes" $settings -}}
 {{- include "bellwether.rolloutGateNotes" (list .config $settings) -}}
+{{- $withLabel := dict "config" (set (omit .config "label") "label" (dict "enabled" true)) -}}
+{{- if ne (include "bellwether.appHealthTarget" .) (include "bellwether.appHealthTarget" $withLabel) }}
+
+WARNING: label.enabled is false, so the sidecar has no API token and does not check your application. A crashing replica can stay the leader.
+  To keep the check, with a Role that can only read pods, set appHealth.target to "pod?prefer-ready=true". A URL to probe needs no Role.
+  To accept this and hide the warning, set appHealth.target to "".
+{{- end -}}
 {{- $rights := list -}}
 {{- if $settings.labelled -}}
   {{- $rights = append $rights "patch every pod, and so replace its image (label.enabled)" -}}

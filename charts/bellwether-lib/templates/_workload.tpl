@@ -22,6 +22,9 @@ If the chart has turned its workload off, so that the text is empty, the result 
     {{- $_ := set $pod.metadata $field (merge . (get $pod.metadata $field | default dict)) -}}
   {{- end -}}
 {{- end -}}
+{{- with include "bellwether.withEvictableBinary" (list $arguments ($pod.metadata.annotations | default dict)) | fromYaml -}}
+  {{- $_ := set $pod.metadata "annotations" . -}}
+{{- end -}}
 {{- $_ := set $pod "spec" (include "bellwether.extendedPodSpec" (list $arguments $pod.spec) | fromYaml) }}
 {{ toYaml $workload }}
 {{- include "bellwether.objects" $arguments }}

@@ -57,7 +57,7 @@ Ends the rendering if values contradict each other. Includes the library's check
 {{- end }}
 
 {{- define "bellwether.app.volumeFaults" -}}
-{{- $arguments := dict "root" . "config" .Values -}}
+{{- $arguments := dict "root" . "config" .Values "isComplete" true -}}
 {{- $faults := list -}}
 {{- range $volume := .Values.volumes -}}
   {{- range include "bellwether.mounts" (list $arguments (dict "hasToken" (eq (include "bellwether.hasToken" $arguments) "true"))) | fromYamlArray -}}
@@ -173,7 +173,7 @@ Ends the rendering if values contradict each other. Includes the library's check
 
 {{- define "bellwether.app.injectionFaults" -}}
 {{- $faults := list -}}
-{{- if (.Values.injection | default dict).enabled -}}
+{{- if .Values.injection.enabled -}}
   {{- if ne .Values.workload.kind "None" -}}
     {{- $faults = append $faults (printf "injection.enabled is true, but workload.kind is %s, whose pods have the sidecar already: set workload.kind to None, or injection.enabled to false" .Values.workload.kind) -}}
   {{- end -}}

@@ -1,3 +1,8 @@
+{{/* Each file begins with this template, directly or through `arguments`, because Helm chooses the order of the files. Takes the root. */}}
+{{- define "bellwether.app.completeValues" -}}
+{{- include "bellwether.completeValues" (list .Values "bellwether.app.valueRules") -}}
+{{- end }}
+
 {{- define "bellwether.app.fullname" -}}
 {{- $name := default .Chart.Name .Values.nameOverride -}}
 {{- if .Values.fullnameOverride -}}
@@ -87,6 +92,7 @@ They have the values, with the trial member's endpoint and the ports of the lead
 target port is replaced by its number, because the library does not know the containers.
 */}}
 {{- define "bellwether.app.arguments" -}}
+{{- include "bellwether.app.completeValues" . -}}
 {{- $config := deepCopy .Values.AsMap -}}
 {{- if eq (include "bellwether.app.onTrial" .) "true" -}}
   {{- $endpoint := printf "http://%s.%s.svc:2379" (include "bellwether.app.trialName" .) .Release.Namespace -}}
@@ -96,7 +102,7 @@ target port is replaced by its number, because the library does not know the con
 {{- if and $hasWorkload (empty $config.service.leader.ports) -}}
   {{- $_ := set $config.service.leader "ports" (include "bellwether.app.servicePorts" . | fromYamlArray) -}}
 {{- end -}}
-{{- if and $hasWorkload ($config.leaderPort | default dict).enabled -}}
+{{- if and $hasWorkload $config.leaderPort.enabled -}}
   {{- range $port := $config.service.leader.ports -}}
     {{- range $.Values.containers -}}
       {{- range .ports -}}
@@ -109,6 +115,7 @@ target port is replaced by its number, because the library does not know the con
 {{- end -}}
 {{- $arguments := dict
   "config" $config
+  "isComplete" true
   "name" (include "bellwether.app.fullname" .)
   "labels" (include "bellwether.app.labels" . | fromYaml)
   "podContainers" ($hasWorkload | ternary .Values.containers list)
@@ -143,23 +150,33 @@ end either.
 {{- include "bellwether.app.derivedName" (list . "pod-parts" "ConfigMap") -}}
 {{- end }}
 
-{{/* The TCP ports of the containers, as a Service has them. */}}
+{{/*
+The TCP ports of the containers, as a Service has them. Containers may repeat a name or a number, but a Service may not. A name as the
+target means the first port with that name.
+*/}}
 {{- define "bellwether.app.servicePorts" -}}
 {{- $ports := list -}}
+{{- $names := list -}}
+{{- $numbers := list -}}
 {{- range .Values.containers -}}
   {{- range .ports -}}
     {{- if eq (.protocol | default "TCP") "TCP" -}}
-      {{- $name := .name | default (printf "port-%d" (int .containerPort)) -}}
-      {{- $ports = append $ports (dict "name" $name "port" (int .containerPort) "targetPort" (.name | default (int .containerPort)) "protocol" "TCP") -}}
+      {{- $number := int .containerPort -}}
+      {{- $port := dict "name" .name "port" $number "targetPort" .name "protocol" "TCP" -}}
+      {{- if or (not .name) (has .name $names) -}}
+        {{- $_ := set (set $port "name" (printf "%s-%d" (.name | default "port") $number)) "targetPort" $number -}}
+      {{- end -}}
+      {{- if not (has $number $numbers) }}{{ $ports = append $ports $port }}{{ end -}}
+      {{- $names = append $names $port.name -}}
+      {{- $numbers = append $numbers $number -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
 {{- toYaml $ports -}}
 {{- end }}
 
-{{/* Only `false` turns it off. After `helm upgrade --reuse-values` from an older chart the value is missing, and it is on. */}}
 {{- define "bellwether.app.restricted" -}}
-{{- ne (toString .Values.restrictContainers) "false" -}}
+{{- .Values.restrictContainers -}}
 {{- end }}
 
 {{/* The pod's security context. It holds for every container that does not override it; the sidecar overrides all of it. */}}

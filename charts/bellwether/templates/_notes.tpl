@@ -4,7 +4,7 @@
 {{- $parts := include "bellwether.app.podParts" . | fromYaml -}}
 {{- $others := rest $settings.accounts -}}
 This release creates no workload. It provides the sidecar's RBAC permissions for the election "{{ $settings.election }}". Your pods need the service account {{ reverse $settings.accounts | join " or " }}.
-{{- if (.config.injection | default dict).enabled }}
+{{- if .config.injection.enabled }}
 
 Each new pod with the election's label gets the sidecar. Add the label to the pod template of your workload:
   kubectl -n {{ $settings.namespace }} patch deployment <name> --patch '{{ dict "spec" (dict "template" (dict "metadata" (pick $parts.metadata "labels"))) | toJson }}'

@@ -40,7 +40,7 @@ something that the standard forbids. Takes a list of the root and the container.
 Whether to add the missing fields: `always`, `never`, or `auto` if the chart sees no need but cannot rule it out. Takes the root.
 */}}
 {{- define "bellwether.app.completion" -}}
-{{- $mode := .Values.completeSecurityContexts | default "auto" -}}
+{{- $mode := .Values.completeSecurityContexts -}}
 {{- if ne $mode "auto" -}}
   {{- $mode -}}
 {{- else if or (not (include "bellwether.app.incompleteContainers" (list . .Values))) (.Capabilities.APIVersions.Has "security.openshift.io/v1") -}}

@@ -1,3 +1,4 @@
+{{- include "bellwether.app.completeValues" . -}}
 {{- if eq (include "bellwether.app.onTrial" .) "true" -}}
 {{- $trial := .Values.etcd.trial -}}
 {{- $name := include "bellwether.app.trialName" . -}}
@@ -149,6 +150,7 @@ spec:
             - name: data
               mountPath: /var/lib/etcd
       {{- if not $trial.persistence.enabled }}
+      {{- /* This volume is the store, so it is right that it keeps the cluster autoscaler from removing the node. */}}
       volumes:
         - name: data
           emptyDir:

@@ -1,4 +1,5 @@
-{{- if (.Values.injection | default dict).enabled -}}
+{{- include "bellwether.app.completeValues" . -}}
+{{- if .Values.injection.enabled -}}
 {{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
 {{- $settings := include "bellwether.settings" $bellwether | fromYaml -}}
 {{- $parts := include "bellwether.app.podParts" $bellwether | fromYaml -}}

@@ -1,3 +1,4 @@
+{{- include "bellwether.app.completeValues" . -}}
 {{- if .Values.metrics.prometheusRule.enabled -}}
 {{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
 {{- if eq .Values.workload.kind "None" -}}

@@ -1,3 +1,4 @@
+{{- include "bellwether.app.completeValues" . -}}
 {{- if .Values.networkPolicy.enabled -}}
 {{- $policy := .Values.networkPolicy -}}
 {{- $onTrial := eq (include "bellwether.app.onTrial" .) "true" -}}
@@ -64,7 +65,7 @@ spec:
     - ports:
         {{- $given := include "bellwether.settingsOf" (list . (include "bellwether.sidecar" $bellwether | fromYaml)) | fromYaml }}
         {{- $named := (include "bellwether.postgresOf" $given | fromYaml).ports | default list }}
-        {{- range concat ($policy.postgresPorts | default (list 5432 6432)) $named | toStrings | uniq }}
+        {{- range concat $policy.postgresPorts $named | toStrings | uniq }}
         - {protocol: TCP, port: {{ . }}}
         {{- end }}
       {{- with $policy.postgresTo }}
@@ -87,7 +88,7 @@ spec:
       {{- end }}
     {{- end }}
     {{- if eq (include "bellwether.hasToken" (dict "config" .Values)) "true" }}
-    # The API server: {{ eq $lock "lease" | ternary "the lock, labels and events" "labels and events" }}.
+    # The API server: {{ eq $lock "lease" | ternary "the lock, labels and events" ($settings.labelled | ternary "labels and events" "the pod's status") }}.
     - ports:
         {{- range $policy.apiServerPorts }}
         - {protocol: TCP, port: {{ int . }}}

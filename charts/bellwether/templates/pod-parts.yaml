@@ -1,3 +1,4 @@
+{{- include "bellwether.app.completeValues" . -}}
 {{- if eq .Values.workload.kind "None" -}}
 {{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
 # What a pod needs for the sidecar. The next upgrade reads here which lock the running pods use.

@@ -1,3 +1,4 @@
+{{- include "bellwether.app.completeValues" . -}}
 {{- if and .Values.podDisruptionBudget.enabled (ne .Values.workload.kind "None") -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget

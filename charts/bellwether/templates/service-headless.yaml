@@ -1,3 +1,4 @@
+{{- include "bellwether.app.completeValues" . -}}
 {{- if and (eq .Values.workload.kind "StatefulSet") .Values.service.headless.enabled -}}
 apiVersion: v1
 kind: Service

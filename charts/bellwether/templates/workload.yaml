@@ -59,7 +59,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- $annotations := merge (dict) .Values.podAnnotations (include "bellwether.podAnnotations" $bellwether | fromYaml) }}
-      {{- with $annotations }}
+      {{- with include "bellwether.withEvictableBinary" (list $bellwether $annotations) | fromYaml }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::etcd::{EtcdEvent, Finding};
 use super::heartbeat::HeartbeatEvent;
+use super::pod_conflict::PodConflict;
 use super::record::RecordEvent;
 use crate::ids::{Identity, OpId};
 use crate::time::Instant;
@@ -139,13 +140,13 @@ pub enum PodCondition {
     KubeletSilent,
 }
 
-/// Whether another pod of this election contends for another lock.
+/// Whether another pod may act although this candidate holds its lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LockCheck {
     /// It is not known yet, so this candidate does not join the election yet.
     Pending,
     /// None is known that this candidate has to wait for.
     Passed,
-    /// This pod does, and may lead with that lock.
-    Failed(Arc<str>),
+    /// This pod may.
+    Failed(PodConflict),
 }

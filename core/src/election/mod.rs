@@ -15,6 +15,7 @@ mod lock;
 mod not_leading;
 mod notice;
 mod outbox;
+mod pod_conflict;
 mod readiness;
 mod reason;
 mod record;
@@ -38,6 +39,7 @@ pub use heartbeat::{
 pub use leadership::SILENT_KUBELET_TIMEOUT;
 pub use not_leading::NotLeading;
 pub use notice::{ClaimResult, Notice, RenewalFailure};
+pub use pod_conflict::{ConflictCause, PodConflict};
 pub use readiness::Readiness;
 pub use reason::Reason;
 pub use record::{

@@ -6,6 +6,7 @@ use std::time::Duration;
 use strum::{IntoStaticStr, VariantNames};
 
 use super::etcd::{LockKey, Unsupported};
+use super::pod_conflict::PodConflict;
 use super::reason::Reason;
 use super::record::{RecordKind, SharedRecord};
 use crate::ids::Identity;
@@ -65,8 +66,8 @@ pub enum NotLeading {
     AppUnhealthy(Option<Arc<str>>),
     /// Its pod is being deleted.
     PodDeleted,
-    /// This pod of the same election contends for another lock.
-    OtherLock(Arc<str>),
+    /// Another pod may act although this candidate holds its lock, or has a higher epoch.
+    OtherLock(PodConflict),
     /// The work that it started as leader has not ended yet.
     WorkStopping,
     /// The API server has not answered for longer than the attempt timeout.
@@ -213,10 +214,7 @@ impl NotLeading {
             },
             Self::NeverLeads => "it was started with --never-lead, or its pod lacks the election's label".into(),
             Self::PodDeleted => "its pod is being deleted".into(),
-            Self::OtherLock(pod) => format!(
-                "the pod {pod} of this election uses another lock, and may lead with it; it waits until no such pod runs. \
-                 If no rollout is replacing them, give all pods the same settings for the lock"
-            ),
+            Self::OtherLock(conflict) => conflict.sentence(),
             Self::AppStarting(cause) => {
                 with_cause("its application has not been healthy yet (--app-health)", cause.as_deref())
             }

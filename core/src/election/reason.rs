@@ -54,7 +54,7 @@ pub enum Reason {
     NoWorker,
     /// The deadline of its pod's deletion has passed.
     PodDeleted,
-    /// Another pod of the election uses another lock, and goes first.
+    /// Another pod may act without this lock, and goes first.
     OtherLock,
     /// Another process of this candidate has taken over its lease.
     Superseded,

@@ -75,7 +75,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
-          # It stops a rollout whose pods cannot use the store. Standbys pass it, too.
+          # It stops a rollout whose pods could not lead. Standbys pass it, too.
           readinessProbe:
             httpGet: {path: "/readyz?gate=rollout", port: telemetry}
             # A shorter period records more warnings on terminating pods. A longer one can keep a pod unready after a restart.

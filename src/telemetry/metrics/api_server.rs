@@ -109,7 +109,8 @@ impl LabelMetrics {
             KubernetesReport::Failed(_)
             | KubernetesReport::Published(_)
             | KubernetesReport::LockChecked(_)
-            | KubernetesReport::TermOfOtherLock(_)
+            | KubernetesReport::TermFell { .. }
+            | KubernetesReport::LeaderUnlabelled(_)
             | KubernetesReport::PodReady(_)
             | KubernetesReport::Life(_)
             | KubernetesReport::Recovered(_)

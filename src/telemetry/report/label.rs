@@ -5,7 +5,6 @@ use std::collections::HashSet;
 use tracing::{debug, error, info, warn};
 
 use crate::election::{LockCheck, PublicState};
-use crate::ids::Term;
 use crate::named::Named as _;
 use crate::pod::{KubernetesReport, LabelConfig, LabelOffReason, PodLabelConfig};
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
@@ -22,8 +21,6 @@ pub(super) struct LabelReporter {
     synced: Option<bool>,
     /// Whether the log says that this candidate waits for a pod with another lock.
     waits_for_other_lock: bool,
-    /// The highest term of such pods, until this candidate leads.
-    term_of_other_lock: Option<Term>,
     /// Whether the candidate is standing down. `helm uninstall` removes the rights before it stops the pods: a missing
     /// right is no error then.
     is_ending: bool,
@@ -49,7 +46,6 @@ impl LabelReporter {
             unusable: None,
             synced: None,
             waits_for_other_lock: false,
-            term_of_other_lock: None,
             is_ending: false,
         }
     }
@@ -58,7 +54,9 @@ impl LabelReporter {
         match report {
             KubernetesReport::Published(_) | KubernetesReport::PodReady(_) | KubernetesReport::Life(_) => {}
             KubernetesReport::LockChecked(check) => self.lock_checked(check),
-            KubernetesReport::TermOfOtherLock(term) => self.term_of_other_lock = Some(*term),
+            KubernetesReport::TermFell { .. } | KubernetesReport::LeaderUnlabelled(_) => {
+                warn!("{}", report.warning().unwrap_or_default());
+            }
             KubernetesReport::Patched(result) => {
                 debug!(result = result.map_or("ok", |code| code.as_str()), "a label was patched");
             }
@@ -98,30 +96,16 @@ impl LabelReporter {
     fn lock_checked(&mut self, check: &LockCheck) {
         let waited = std::mem::replace(&mut self.waits_for_other_lock, matches!(check, LockCheck::Failed(_)));
         match check {
-            LockCheck::Failed(pod) => warn!(
-                %pod,
-                "another pod of this election uses another lock, so this sidecar does not lead until no such pod runs; \
-                 if no rollout is replacing them, give all pods the same --lock, --namespace and name of the lock: \
-                 kubectl get pods -L {} shows which differ",
-                self.config.as_ref().map_or("", |config| &config.labels.lock_key),
-            ),
-            LockCheck::Passed if waited => info!("no pod with another lock keeps this sidecar from leading any more"),
+            LockCheck::Failed(conflict) => {
+                warn!(pod = %conflict.pod, "this sidecar does not lead: {}", conflict.sentence());
+            }
+            LockCheck::Passed if waited => info!("no other pod keeps this sidecar from leading any more"),
             LockCheck::Passed | LockCheck::Pending => {}
         }
     }
 
-    pub(super) fn on_transition(&mut self, to: PublicState, term: Option<Term>) {
+    pub(super) const fn on_transition(&mut self, to: PublicState) {
         self.is_ending = matches!(to, PublicState::StandingDown | PublicState::Stopped);
-        let (PublicState::Leading, Some(term)) = (to, term) else { return };
-        if let Some(seen) = self.term_of_other_lock.take().filter(|seen| *seen >= term) {
-            warn!(
-                seen = %format_args!("{}/{}", seen.epoch, seen.token),
-                mine = %format_args!("{}/{}", term.epoch, term.token),
-                "the pods with the earlier lock had reached a term that this one does not exceed, so a resource that \
-                 compares terms may refuse this leader; give all pods --epoch {} (election.epoch in the charts)",
-                seen.epoch.0.saturating_add(1),
-            );
-        }
     }
 
     fn synced(&mut self, synced: bool) {

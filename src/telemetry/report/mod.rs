@@ -144,7 +144,7 @@ impl Reporter {
             Notice::Transition { from, to, reason, term } => {
                 self.stream_ended = false;
                 transition(*from, *to, *reason, *term, self.has_deputies);
-                self.label.on_transition(*to, *term);
+                self.label.on_transition(*to);
             }
             Notice::LeaderChanged { leader, term } => self.leader_changed(leader.as_ref(), *term),
             Notice::Renewed(took) => self.renewed(*took),

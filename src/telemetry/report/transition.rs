@@ -110,7 +110,7 @@ fn why_given_up(reason: Reason) -> &'static str {
             ", because no process of its application does the leader's work, and another replica can take over"
         }
         Reason::PodDeleted => ", because its pod was deleted and should have ended by now",
-        Reason::OtherLock => ", because another pod of this election uses another lock",
+        Reason::OtherLock => ", because another pod may act without this lock",
         Reason::WorkFailed => ", because a hook failed",
         Reason::WorkFinished => ", because the command has ended",
         Reason::OtherLayout => ", because the lock key is used with both --lock etcd and --lock queue",

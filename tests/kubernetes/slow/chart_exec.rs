@@ -2,8 +2,9 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use support::kubernetes::{ApiServer, PodSecurity};
+use support::kubernetes::{ApiServer, PodSecurity, manifests};
 
+use super::chart_rendering::helm;
 use super::library_workload::{OwnChart, deployment, of_kind};
 
 fn merged(mut object: Value, fields: &Value) -> Value {
@@ -46,6 +47,28 @@ fn the_program_keeps_its_arguments_its_user_and_its_time_to_stop() -> Result<()>
         ensure!(app["securityContext"] == own["securityContext"] && app["env"][0] == own["env"][0], "{app:#}");
         ensure!(pod["containers"] == json!([app, {"name": "logs", "image": "logs"}]), "{pod:#}");
         ensure!(variable(&pod, "BELLWETHER_DRAIN_TIMEOUT") == Some("595s"), "{pod:#}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_cluster_autoscaler_may_evict_the_volume_of_the_binary_and_those_that_the_user_names() -> Result<()> {
+    let key = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
+    let chart = OwnChart::new(4)?;
+    for (own, expected) in [
+        (json!({}), "bellwether-binary"),
+        (json!({key: "cache,logs"}), "cache,logs,bellwether-binary"),
+        (json!({key: "bellwether-binary,cache"}), "bellwether-binary,cache"),
+    ] {
+        let mut given: Value = serde_json::from_str(&workload(&json!({}))?)?;
+        given["spec"]["template"]["metadata"]["annotations"] = own.clone();
+        let of_library = chart.render(&given.to_string(), &json!({"exec": {"container": "app"}}))?;
+        let values = ["--set=exec.container=poller", "--set-json", &format!("podAnnotations={own}")];
+        let of_application = manifests(&helm("template", "demo", "shop", &values)?)?;
+        for objects in [of_library, of_application.into_iter().map(|it| it.object).collect()] {
+            let annotations = &of_kind(&objects, "Deployment")?["spec"]["template"]["metadata"]["annotations"];
+            ensure!(*annotations == json!({key: expected}), "{annotations}");
+        }
     }
     Ok(())
 }

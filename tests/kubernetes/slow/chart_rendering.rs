@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::kubernetes::{ApiServer, Manifest, PodSecurity, manifests};
 
+use super::library_workload::of_kind;
 use crate::helm::{Helm, chart};
 
 /// The output of `helm COMMAND RELEASE <the chart> ARGUMENT…`.
@@ -274,6 +275,99 @@ fn the_global_registry_and_pull_secrets_apply_to_all_pods_but_a_registry_of_an_i
             let pod = manifest.object.pointer("/spec/template").unwrap_or(&manifest.object);
             ensure!(pod["spec"]["imagePullSecrets"] == json!([{"name": "b"}, {"name": "a"}]), "{}", manifest.text);
         }
+    }
+    Ok(())
+}
+
+/// `make lint` checks that null is the same as a default or as an empty list for the other values.
+#[test]
+fn null_removes_the_probes_the_resources_and_the_default_affinity() -> Result<()> {
+    let values = json!({
+        "sidecar": {"startupProbe": null, "livenessProbe": null, "resources": null, "securityContext": null},
+        "affinity": {"podAntiAffinity": null}, "podSecurityContext": {"runAsNonRoot": null},
+        "containers": [{"name": "app", "image": "app", "ports": null, "env": null}],
+        "extraPodSpec": {"automountServiceAccountToken": null},
+    });
+    let rendered =
+        helm("template", "demo", "shop", &["--set-json", &values.to_string(), "-s", "templates/workload.yaml"])?;
+    for default in ["periodSeconds", "memory:", "runAsNonRoot", "topology.kubernetes.io/zone", "AccountToken: false"] {
+        ensure!(!rendered.contains(default), "{default}: {rendered}");
+    }
+    Ok(())
+}
+
+#[test]
+fn an_image_may_have_a_registry_with_a_port_and_a_tag_with_a_digest() -> Result<()> {
+    let [one, other] = ["a", "b"].map(|digit| format!("sha256:{}", digit.repeat(64)));
+    let trial = format!("etcd.trial.image.repository=shop:5001/etcd,etcd.trial.image.tag=v3@{one}");
+    for (values, expected) in [
+        (format!("image.repository=shop.test:5001/a--b,image.tag=1@{one}"), format!("shop.test:5001/a--b:1@{one}")),
+        (
+            format!("image.repository=shop:5001/a,image.tag=1@{one},image.digest={other}"),
+            format!("shop:5001/a@{other}"),
+        ),
+    ] {
+        let arguments = ["--set", "global.imageRegistry=mirror.example", "--set", &trial, "--set", &values];
+        let rendered = helm("template", "demo", "shop", &arguments)?;
+        for image in [expected, format!("shop:5001/etcd:v3@{one}")] {
+            ensure!(rendered.contains(&format!("image: \"{image}\"")), "{image}: {rendered}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn containers_that_repeat_the_name_or_number_of_a_port_get_valid_services() -> Result<()> {
+    let container = |name, port_name, port| json!({"name": name, "image": "a", "ports": [{"name": port_name, "containerPort": port}]});
+    let containers = json!([container("a", "http", 8080), container("b", "http", 9090), container("c", "web", 8080)]);
+    let (server, namespace) = (ApiServer::shared()?, new_namespace()?);
+    let arguments =
+        ["--set=workload.kind=StatefulSet,lock.kind=lease", "--set-json", &format!("containers={containers}")];
+    let mut services = manifests(&helm("template", "demo", &namespace, &arguments)?)?;
+    services.retain(|it| it.object["kind"] == "Service");
+    ensure!(services.len() == 2);
+    for Manifest { text, object } in services {
+        server.admin().apply_object(&namespace, &object)?.ok()?;
+        let ports = &object["spec"]["ports"];
+        ensure!(ports[0]["targetPort"] == "http" && ports[1]["targetPort"] == 9090, "{text}");
+    }
+    Ok(())
+}
+
+#[test]
+fn without_the_label_the_notes_warn_of_the_lost_health_check_and_their_advice_keeps_it() -> Result<()> {
+    let advice = "pod?prefer-ready=true";
+    let install = |values: &str| {
+        let arguments = ["--dry-run=server", "--set=label.enabled=false,networkPolicy.enabled=true", "--set", values];
+        helm("install", "demo", "default", &arguments)
+    };
+    let warning = "does not check your application";
+    let said = install("replicas=3")?;
+    ensure!(said.contains(warning) && said.contains(advice) && !said.contains("serviceAccountToken"), "{said}");
+    for values in [
+        "appHealth.target=",
+        "lock.kind=lease",
+        "election.neverLead=true",
+        "sidecar.extraArgs={--app-health=tcp://a:1}",
+    ] {
+        ensure!(!install(values)?.contains(warning), "{values}");
+    }
+    for (values, target) in [
+        (format!("appHealth.target={advice}"), advice),
+        ("appHealth.containers={poller}".to_owned(), "pod?containers=poller"),
+    ] {
+        let said = install(&values)?;
+        let (objects, notes) =
+            said.split_once("\nMANIFEST:").and_then(|it| it.1.split_once("\nNOTES:")).context("there are no notes")?;
+        ensure!(
+            !notes.contains(warning) && objects.contains("port: 6443") && objects.contains("serviceAccountToken"),
+            "{said}"
+        );
+        let objects: Vec<_> = manifests(objects)?.into_iter().map(|it| it.object).collect();
+        let reads = json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list", "watch"]}]);
+        ensure!(of_kind(&objects, "Role")?["rules"] == reads && of_kind(&objects, "RoleBinding").is_ok(), "{said}");
+        let sidecar = &of_kind(&objects, "Deployment")?["spec"]["template"]["spec"]["initContainers"][0];
+        ensure!(variable(sidecar, "BELLWETHER_APP_HEALTH") == Some(target), "{sidecar}");
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use support::postgres::{PASSWORD, Postgres, USER, url_of};
 
 use crate::events::{wait_for_warning, warnings};
 use crate::fixture::{ELECTION, LONG_LEASE, PodFixture, RULES, pod_options};
+use crate::rollout_gate::HASH;
 
 /// Starts a sidecar in a new pod, with a store other than the fixture's.
 fn start(
@@ -101,6 +102,22 @@ async fn a_sidecar_that_cannot_use_another_store_names_the_cause() -> Result<()>
     }
     wait_for_warning(&fixture, "lease", &["cannot use", r#"resources: ["leases"]"#])?;
     wait_for_warning(&fixture, "file", &["cannot use", &locks.display().to_string()]).map(drop)
+}
+
+#[tokio::test]
+async fn a_lower_epoch_and_a_refused_label_are_warnings_that_do_not_blame_the_store() -> Result<()> {
+    let mut refused = PodFixture::shared(&[&LONG_LEASE]).await?;
+    refused.grant(&RULES.replace("[get, list, watch, patch]", "[get, list, watch]"))?;
+    refused.join("leader")?;
+
+    let mut fixture = PodFixture::shared(&[&LONG_LEASE]).await?;
+    for (pod, revision, epoch) in [("a-old", "1", "--epoch=1"), ("new", "2", "--epoch=0")] {
+        fixture.create(&pod_options(pod).labelled(HASH, revision))?;
+        fixture.start(pod, |options| options.with(&[epoch]))?;
+        fixture.wait_for_role("a-old", Some("leader"))?;
+    }
+    wait_for_warning(&fixture, "new", &["this sidecar cannot lead", "--epoch 1"])?;
+    wait_for_warning(&refused, "leader", &["cannot get the leader's label", "cannot patch"]).map(drop)
 }
 
 /// The holders renew every ten minutes, so their silence cannot be what the standbys notice.

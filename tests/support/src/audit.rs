@@ -119,6 +119,12 @@ impl Audit {
         self.overlaps.is_empty() && self.terms_not_growing.is_empty()
     }
 
+    /// Whether two have led at one instant. Two stores can issue the same term, which `overlaps` has too.
+    #[must_use]
+    pub fn has_overlap_in_time(&self) -> bool {
+        self.overlaps.iter().any(|(one, other)| !one.can_precede(other) && !other.can_precede(one))
+    }
+
     /// The whole promise: one leader at a time, and no new leader before the last answer of the old one had expired.
     #[must_use]
     pub fn keeps_the_promise(&self) -> bool {

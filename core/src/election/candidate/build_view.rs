@@ -8,7 +8,7 @@ use crate::election::lock::Lock;
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
 use crate::election::settings::{LockKind, Participation, Settings};
-use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, View};
+use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, StoreContact, View};
 use crate::ids::{Address, Identity};
 use crate::protections::Protection;
 use crate::time::ClockReading;
@@ -127,7 +127,10 @@ impl Candidate {
         if let Some(obstacle) = self.lock.obstacle() {
             return Some(obstacle);
         }
-        if let Some(reason) = self.leadership.why_ineligible().filter(|_| !self.lock.may_lead()) {
+        // The check of the pods can wait for the store, whose silence is then the reason.
+        let is_cause =
+            |why: &NotLeading| *why != NotLeading::Starting || self.lock.contact() != StoreContact::Unreachable;
+        if let Some(reason) = self.leadership.why_ineligible().filter(|why| !self.lock.may_lead() && is_cause(why)) {
             return Some(reason);
         }
         let reason = self.lock.why_not_leading(now);

@@ -104,7 +104,7 @@ impl Leadership {
         }
         let cause = || self.application_cause.clone();
         match (&self.lock_check, self.application) {
-            (LockCheck::Failed(pod), _) => Some(NotLeading::OtherLock(Arc::clone(pod))),
+            (LockCheck::Failed(conflict), _) => Some(NotLeading::OtherLock(conflict.clone())),
             (_, AppStatus::Unhealthy) => Some(NotLeading::AppUnhealthy(cause())),
             (_, AppStatus::Starting | AppStatus::NotStarted) => Some(NotLeading::AppStarting(cause())),
             _ if self.deletion != Deletion::None => Some(NotLeading::PodDeleted),

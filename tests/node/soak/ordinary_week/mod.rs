@@ -63,12 +63,19 @@ fn play(mut week: Week) -> Result<()> {
     week.step("a node dies with all replicas", |week| lose_the_leaders_node(week, Up::WithTheFirstNewPod))?;
     week.step("all pods are deleted", |week| delete_all(week, "--wait"))?;
     week.step("all replicas crash", crash_all)?;
-    week.step("uninstall and install", reinstall).map(drop)
+    week.step("uninstall and install", reinstall)?;
+    // This comes last, because Helm then no longer owns all fields.
+    week.step("rollout as by Argo CD", roll_out_rendered)?.is_within(SWITCHOVER_MAX, 1..=HANDOVERS_MAX)
 }
 
 fn roll_out(week: &mut Week) -> Result<Up> {
     week.scenario.upgrade(&[SAME_VALUES, "--set=podAnnotations.version=next"])?;
     week.scenario.helm_test()?;
+    Ok(Up::Throughout)
+}
+
+fn roll_out_rendered(week: &mut Week) -> Result<Up> {
+    week.apply_rendered("--set=podAnnotations.version=rendered")?;
     Ok(Up::Throughout)
 }
 

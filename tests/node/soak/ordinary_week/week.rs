@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
+use support::kubernetes::helm::chart;
 use tempfile::NamedTempFile;
 
 use super::store::Store;
@@ -65,11 +66,23 @@ impl Week {
         Ok(Self { scenario, store, journal, steps: 0, checked_until: Journal::now()?, node_died_at: None })
     }
 
-    /// Installs the checklist's values, and runs its two checks.
-    pub fn install(&self, changes: &[&str]) -> Result<Up> {
+    /// A file with the checklist's values, and the argument that names it.
+    fn values(&self) -> Result<(NamedTempFile, String)> {
         let file = NamedTempFile::new()?;
         fs::write(&file, self.store.values()?.to_string())?;
-        let values = format!("--values={}", file.path().display());
+        let argument = format!("--values={}", file.path().display());
+        Ok((file, argument))
+    }
+
+    /// `helm template` and `kubectl apply`.
+    pub fn apply_rendered(&self, change: &str) -> Result<()> {
+        let (_file, values) = self.values()?;
+        self.scenario.apply_rendered(&chart(), &[values, APPLICATION.to_owned(), change.to_owned()])
+    }
+
+    /// Installs the checklist's values, and runs its two checks.
+    pub fn install(&self, changes: &[&str]) -> Result<Up> {
+        let (_file, values) = self.values()?;
         self.scenario.install(&[&[&values, APPLICATION], changes].concat())?;
         self.scenario.helm_test()?;
         let leader = self.settle()?;
