@@ -64,6 +64,7 @@
 pub mod backoff;
 pub mod command;
 pub mod election;
+pub mod failing_connection;
 pub mod ids;
 pub mod locks;
 #[cfg(feature = "model")]

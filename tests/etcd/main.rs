@@ -8,6 +8,7 @@ mod harness;
 mod keep_alive;
 mod one_name;
 mod program;
+mod proxies;
 mod restarts;
 mod resume;
 mod rotation;

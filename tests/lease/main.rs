@@ -11,4 +11,5 @@ mod refusals;
 mod slow {
     mod delays;
     mod faults;
+    mod proxies;
 }

@@ -1,9 +1,10 @@
 //! Chooses the connection to one endpoint. A connection is replaced when it has closed, when its member has no leader,
-//! and when it stays silent although a spare connection gets a response.
+//! when calls keep failing on it, and when it stays silent although a spare connection gets a response.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use bellwether_core::failing_connection::ConnectionFailures;
 use bellwether_core::response_time::response_limit;
 use futures_util::future::{BoxFuture, Shared, WeakShared};
 use futures_util::stream::FuturesUnordered;
@@ -13,7 +14,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::connect::Dialler;
 use super::connection::{CONNECT_LIMIT, Connection};
-use super::error::{connection_replaced, is_no_leader};
+use super::error::{connection_replaced, is_no_leader, is_refusal};
 use super::task_report::ConnectionListener;
 use crate::clock;
 use crate::election::etcd::CallError;
@@ -46,6 +47,7 @@ pub(super) struct Channel {
 #[derive(Default)]
 struct State {
     in_use: Option<Arc<Connection>>,
+    failures: ConnectionFailures,
     /// When members without a leader were left.
     redials: Vec<Instant>,
     /// At most one task for each silent connection.
@@ -63,7 +65,10 @@ impl Channel {
     pub(super) fn connection(&self) -> Arc<Connection> {
         let mut state = self.state();
         let usable = state.in_use.take().filter(|it| !(it.is_closed() || it.has_no_leader() && state.take_redial()));
-        let connection = usable.unwrap_or_else(|| Connection::open(&self.dialler, self.listener.clone()));
+        let connection = usable.unwrap_or_else(|| {
+            state.failures.on_new_connection();
+            Connection::open(&self.dialler, self.listener.clone())
+        });
         Arc::clone(state.in_use.insert(connection))
     }
 
@@ -74,6 +79,19 @@ impl Channel {
     /// The next request makes a new connection. Open streams keep the old one.
     pub(super) fn redial(&self) {
         self.state().in_use = None;
+    }
+
+    pub(super) fn on_success(&self) {
+        self.state().failures.on_success(clock::now().boot);
+    }
+
+    /// Leaves a connection on which calls keep failing. Returns the error with its likely cause.
+    pub(super) fn on_failure(&self, connection: &Arc<Connection>, error: CallError) -> CallError {
+        if is_refusal(&error) && !connection.is_closed() {
+            let State { in_use, failures, .. } = &mut *self.state();
+            in_use.take_if(|it| Arc::ptr_eq(it, connection) && failures.on_failure(clock::now().boot));
+        }
+        connection.on_failure(error)
     }
 
     /// Whether the endpoint serves a read. Callers share a check that has begun less than `age_max` ago.
@@ -144,7 +162,9 @@ impl Channel {
             if let Some(listener) = &self.listener {
                 listener.report().await;
             }
-            self.state().in_use = Some(spare);
+            let mut state = self.state();
+            state.failures.on_new_connection();
+            state.in_use = Some(spare);
         }
         silent.abandon(connection_replaced());
     }

@@ -92,7 +92,11 @@ impl Endpoint {
                 let session = Box::pin(self.complete(session)).await?;
                 match session.supervise(call(session.clone())).await {
                     Err(error) if may_repeat && self.wants_new_token(error.kind) => self.forget_token(&session),
-                    result => return result.map_err(|error| session.connection.on_failure(error)),
+                    Err(error) => return Err(session.on_failure(error)),
+                    Ok(answer) => {
+                        self.channel.on_success();
+                        return Ok(answer);
+                    }
                 }
                 may_repeat = false;
             }

@@ -15,6 +15,8 @@ use crate::files::FileFault;
 use crate::input::HumanDuration;
 
 const INVALID_TOKEN: &str = "invalid auth token";
+/// How the messages of this program's own timeouts begin.
+const NO_ANSWER: &str = "no answer";
 const NO_LEADER: &str = "no leader";
 const OLD_TOKEN: &str = "revision of auth store is old";
 
@@ -88,6 +90,12 @@ pub(super) fn connection_replaced() -> CallError {
 /// Whether the member has no leader, for example because it is partitioned from the others.
 pub(super) fn is_no_leader(error: &CallError) -> bool {
     error.kind == CallErrorKind::Unavailable && error.message.contains(NO_LEADER)
+}
+
+/// Whether the server, or a proxy, has refused a call that another connection might serve. A missing lease or revision
+/// is a result. After a silence, a connection is replaced only by a better one, so that a slow etcd gets no more load.
+pub(super) fn is_refusal(CallError { kind, message }: &CallError) -> bool {
+    !matches!(kind, CallErrorKind::LeaseNotFound | CallErrorKind::Compacted) && !message.starts_with(NO_ANSWER)
 }
 
 /// What a failed call about the keys that begin with `prefix` means for jobs, for named locks and for `bellwether status`.

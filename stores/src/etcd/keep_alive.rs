@@ -77,16 +77,18 @@ pub(super) async fn run(endpoint: &Endpoint, attempt_timeout: Duration, id: Stre
         Ok(session) => {
             // A stream is opened for its first keep-alive.
             let is_waiting = watch::Sender::new(true);
-            let error = session.connection.on_failure(tokio::select! {
+            let error = tokio::select! {
                 biased;
                 error = serve(&session, id, channels, &is_waiting) => error,
                 error = session.end_of_streams() => error,
                 Err(error) = supervise(&session, &is_waiting) => error,
-            });
+            };
             if endpoint.wants_new_token(error.kind) {
                 endpoint.renew_token(&session).await;
+                error
+            } else {
+                session.on_failure(error)
             }
-            error
         }
         Err(error) => error,
     };

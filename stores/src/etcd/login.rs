@@ -55,7 +55,11 @@ impl Login {
             let (channel, connection) = (Arc::clone(channel), Arc::clone(connection));
             let (auth, publisher) = (self.auth.clone(), result.clone());
             task.spawn(async move {
-                let login = channel.supervise(&connection, attempt_timeout, Box::pin(authenticate(&connection, auth)));
+                let login = channel.supervise(
+                    &connection,
+                    attempt_timeout,
+                    Box::pin(authenticate(&channel, &connection, auth)),
+                );
                 let token = tokio::time::timeout(LOGIN_LIMIT, login).await;
                 connection.set_logging_in(false);
                 publisher.send_replace(Some(token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)))));
@@ -94,7 +98,7 @@ impl LoginAttempt {
     }
 }
 
-async fn authenticate(connection: &Arc<Connection>, auth: AuthConfig) -> Result<Token, CallError> {
+async fn authenticate(channel: &Channel, connection: &Arc<Connection>, auth: AuthConfig) -> Result<Token, CallError> {
     let password = current_password(auth.password).await?;
     let mut client = connection.anonymous_client().await?.auth_client();
     connection.connected().await?;
@@ -107,6 +111,6 @@ async fn authenticate(connection: &Arc<Connection>, auth: AuthConfig) -> Result<
             Ok(Some(token))
         }
         Err(error) if is_auth_disabled(&error) => Ok(None),
-        Err(error) => Err(connection.on_failure(from_client_error(&error))),
+        Err(error) => Err(channel.on_failure(connection, from_client_error(&error))),
     }
 }

@@ -50,6 +50,11 @@ impl Session {
         }
     }
 
+    /// See [`Channel::on_failure`].
+    pub(super) fn on_failure(&self, error: CallError) -> CallError {
+        self.channel.on_failure(&self.connection, error)
+    }
+
     /// See [`Channel::supervise`].
     pub(super) fn supervise<T>(
         &self,

@@ -26,11 +26,13 @@ pub(super) struct WatchTask {
 pub(super) async fn run(endpoint: &Endpoint, attempt_timeout: Duration, keys: &ElectionKeys, watch: WatchTask) {
     let error = match endpoint.session(attempt_timeout).await {
         Ok(session) => {
-            let error = session.connection.on_failure(watch.serve(&session, keys).await);
+            let error = watch.serve(&session, keys).await;
             if may_be_stale_token(endpoint, &error) {
                 endpoint.renew_token(&session).await;
+                error
+            } else {
+                session.on_failure(error)
             }
-            error
         }
         Err(error) => error,
     };

@@ -1,18 +1,19 @@
 //! Sends each request to the API server once, and waits for its response with [`Patience`].
 //!
 //! The second try is a read or a dry run on a new connection. If it wins, all old connections are left, because they
-//! probably lead to the same frozen server.
+//! probably lead to the same frozen server. They are also left when requests keep failing.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use bellwether_core::failing_connection::ConnectionFailures;
 use bellwether_core::response_time::response_limit;
 use http_body_util::BodyExt as _;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{ACCEPT, CONTENT_TYPE};
 use hyper::http::request::Parts;
-use hyper::{Method, Request, Response, Uri};
+use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::client::legacy;
 use kube::client::Body;
 use tokio::sync::watch;
@@ -82,6 +83,7 @@ pub(super) struct Transport {
 
 struct State {
     pool: Pool,
+    failures: ConnectionFailures,
     /// How many responses have arrived.
     responses: u64,
     /// A second try has failed since the last response.
@@ -107,6 +109,7 @@ impl Transport {
     ) -> Arc<Self> {
         let state = State {
             pool: new_pool(),
+            failures: ConnectionFailures::default(),
             responses: 0,
             is_unreachable: false,
             second_tries: JoinSet::new(),
@@ -136,7 +139,13 @@ impl Transport {
             async move { result.wait_for(Option::is_some).await.is_ok_and(|result| *result == Some(true)) }
         });
         let response = response.await.map_err(GivenUp)??;
-        self.state().note_response();
+        let (mut state, now) = (self.state(), clock::now().boot);
+        state.note_response();
+        if is_result(&response) {
+            state.failures.on_success(now);
+        } else if Arc::ptr_eq(&pool, &state.pool) && state.failures.on_failure(now) {
+            state.pool = (self.new_pool)();
+        }
         Ok(response)
     }
 
@@ -187,6 +196,13 @@ impl Transport {
     }
 }
 
+/// A missing object and a conflict are results too. A proxy without a route also sends 404, but without an audit id.
+fn is_result(response: &Response<Incoming>) -> bool {
+    let is_from_api_server = response.headers().contains_key("audit-id");
+    response.status().is_success()
+        || is_from_api_server && matches!(response.status(), StatusCode::NOT_FOUND | StatusCode::CONFLICT)
+}
+
 /// It outlives its request. So a later request finds a connection even if connecting takes longer than a request may.
 struct SecondTry {
     transport: Weak<Transport>,
@@ -211,6 +227,7 @@ impl SecondTry {
             state.is_unreachable |= is_first;
         } else if is_first || self.result.receiver_count() > 0 {
             state.pool = self.pool;
+            state.failures.on_new_connection();
             state.note_response();
         }
         self.result.send_replace(Some(has_response));

@@ -24,7 +24,7 @@ pub(super) fn watch<'a>(pool: &'a Pool, keys: &'a ClaimKeys) -> Releases<'a> {
             _ = link.end_of_watches() => return None,
             () = pool.has_left(&known) => return None,
         };
-        let response = response.map_err(|error| link.connection.on_failure(error)).ok()?;
+        let response = response.map_err(|error| link.on_failure(error)).ok()?;
         let reports: Vec<_> = response.events().iter().filter_map(|event| report(keys, event)).collect();
         Some((stream::iter(reports), (known, link, [deletions, joins])))
     };
