@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use support::certificates::Authority;
 use support::kubernetes::{ApiServer, PodOptions, PodSecurity};
 use support::process::write_program;
 use support::{Proxy, Sidecar, SidecarOptions, wait_for};
@@ -187,7 +188,7 @@ fn an_operators_commands_run_the_credential_plugin_and_never_show_its_token() ->
     let install = |script: &str| write_program(&folder.join("plugin"), &format!("#!/bin/sh\n{script}\n"));
     expect("status", 64, "install it, or correct its command. See the wiki.")?;
 
-    install(r#"echo >> "$0.runs"; echo "{\"status\": {\"token\": \"$1\"}}""#)?;
+    install(r#"echo >> "$0.runs"; printf '{"status": {"token": "%s\\n"}}' "$1""#)?;
     expect("run", 64, "runs a program to get a token")?;
     expect("status", 0, "/test")?;
     assert_eq!(fs::read_to_string(folder.join("plugin.runs"))?, "\n", "one login serves all requests");
@@ -199,7 +200,33 @@ fn an_operators_commands_run_the_credential_plugin_and_never_show_its_token() ->
     expect("status", 64, "has failed (exit status: 3): the session has expired")?;
     install(r#"echo "{\"status\": \"$1""#)?;
     expect("status", 64, "no valid ExecCredential")?;
-    let expired = r#"echo "{\"status\": {\"token\": \"$1\", \"expirationTimestamp\": \"2020-01-01T00:00:00Z\"}}""#;
-    install(&format!("if [ -e \"$0.ran\" ]; then {fails}; fi; : > \"$0.ran\"; {expired}"))?;
-    expect("status", 2, "the credential plugin of --kubeconfig has failed")
+    install(r#"printf '{"status": {"token": "%s\\nmore"}}' "$1""#)?;
+    expect("status", 64, "is not one line of text")
+}
+
+mod slow {
+    use std::process::Command;
+
+    use super::*;
+
+    /// Such a plugin may ask for a PIN or a touch of a security key at each run.
+    #[test]
+    fn a_slow_plugin_issues_one_client_certificate_for_all_requests() -> Result<()> {
+        let (folder, authority) = (TempDir::new()?, Authority::new("clients")?);
+        let (file, client) = (|name| folder.path().join(name), authority.client("system:kube-controller-manager")?);
+        fs::write(file("ca"), &authority.cert_pem)?;
+        let server = ApiServer::start_with(&[&format!("--client-ca-file={}", file("ca").display())])?;
+        let status = json!({"clientCertificateData": client.cert_pem, "clientKeyData": client.key_pem});
+        fs::write(file("plugin.json"), json!({"status": status}).to_string())?;
+        write_program(&file("plugin"), "#!/bin/sh\necho >> \"$0.runs\"; sleep 4; cat \"$0.json\"\n")?;
+        let mut kubeconfig: Value = serde_json::from_slice(&fs::read(server.admin_kubeconfig())?)?;
+        kubeconfig["users"][0]["user"] = json!({"exec": {"command": file("plugin")}});
+        fs::write(file("config"), kubeconfig.to_string())?;
+
+        let mut status = Command::new(BINARY);
+        status.args(["status", "--lock=lease", "--election=test", "--timeout=1m", "--kubeconfig"]).arg(file("config"));
+        support::tools::run_command(status, "")?;
+        assert_eq!(fs::read_to_string(file("plugin.runs"))?, "\n");
+        Ok(())
+    }
 }

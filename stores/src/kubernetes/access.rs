@@ -1,21 +1,17 @@
 //! Access to the API server. Clients are created when they are needed, and again after a failure that new ones may
 //! solve.
 
-use std::time::Duration;
-
 use bellwether_core::response_time::response_limit;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
 use super::client::{ApiServerAccess, Clients, OwnObject, make_clients};
 use super::fault::{ApiCode, ApiFault, ApiOperation};
+use super::plugin;
 use super::token::Token;
 use super::transport::{ATTEMPT_TIMEOUT, AttemptTimeout};
 use crate::rotation::Rotation;
 use crate::{clock, resolver};
-
-/// How long a call waits for the files of the clients. The next call waits for the same read.
-const FILES_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// New clients with their token, or why there are none.
 type Made = Result<(Clients, Token), String>;
@@ -59,6 +55,7 @@ impl ClientCache {
     /// # Errors
     /// When their files cannot be used.
     pub async fn clients(&mut self, operation: ApiOperation) -> Result<Clients, ApiFault> {
+        self.clients.take_if(|(_, token)| plugin::has_passed(token.expires_at));
         if let Some((clients, token)) = &mut self.clients {
             token.refresh(clock::now().boot).await;
             return Ok(clients.clone());
@@ -73,8 +70,10 @@ impl ClientCache {
                 })
             })
         });
-        let made = timeout(FILES_TIMEOUT, making).await.map_err(|_elapsed| {
-            ApiFault::unusable(operation, format!("its files were not read within {FILES_TIMEOUT:?}"), true)
+        // One attempt timeout remains for the request. The next call waits for the same task.
+        let limit = response_limit(self.attempt_timeout.get()).saturating_sub(self.attempt_timeout.get());
+        let made = timeout(limit, making).await.map_err(|_elapsed| {
+            ApiFault::unusable(operation, format!("its credentials were not read within {limit:?}"), true)
         })?;
         self.making = None;
         let made = made.unwrap_or_else(|error| Err(error.to_string()));

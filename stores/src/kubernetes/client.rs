@@ -11,18 +11,17 @@ use hyper::{Request, Response, StatusCode, Uri};
 use hyper_util::client::legacy;
 use hyper_util::rt::TokioExecutor;
 use kube::client::ConfigExt as _;
-use kube::client::middleware::AuthLayer;
 use kube::config::InClusterError;
 use kube::{Client, Config};
 use serde_json::json;
 use tokio::sync::watch;
 use tower::{BoxError, ServiceBuilder, service_fn};
 
+use super::connector;
 use super::kubeconfig::KubeconfigFile;
 use super::server_clock::ServerClock;
 use super::token::Token;
 use super::transport::{AttemptTimeout, Pool, Probes, Transport};
-use super::{connector, plugin};
 use crate::files::FileFault;
 
 /// The name of this program in the API server's audit log.
@@ -101,25 +100,28 @@ pub(super) fn make_clients(
     api_server: &ApiServerAccess,
     own: &OwnObject,
     attempt_timeout: &AttemptTimeout,
-) -> Result<(Clients, Token), FileFault> {
-    let mut config = match api_server {
-        ApiServerAccess::InCluster => Config::incluster().map_err(|error| of_service_account(&error))?,
-        ApiServerAccess::Kubeconfig(file) => file.read()?,
+) -> Result<(Clients, Token), String> {
+    let (mut config, token) = match api_server {
+        ApiServerAccess::InCluster => in_cluster().map_err(|fault| fault.to_string())?,
+        ApiServerAccess::Kubeconfig(file) => file.log_in()?,
     };
-    let token = Token::take_from(&mut config.auth_info)?;
-    let of_plugin = plugin::take_from(&mut config.auth_info);
     config.headers.push((HeaderName::from_static("user-agent"), HeaderValue::from_static(USER_AGENT)));
     let make = |clock| {
         let transport = make_transport(&config, own, attempt_timeout)?;
-        Ok((make_client(&config, Arc::clone(&transport), token.header(), of_plugin, clock)?, transport))
+        Ok((make_client(&config, Arc::clone(&transport), token.header(), clock)?, transport))
     };
     let clock = ServerClock::default();
-    let (calls, transport) = make(clock.clone()).map_err(|error| of_client(&error))?;
-    let (watches, _) = make(ServerClock::default()).map_err(|error| of_client(&error))?;
+    let (calls, transport) = make(clock.clone()).map_err(|error| of_client(&error).to_string())?;
+    let (watches, _) = make(ServerClock::default()).map_err(|error| of_client(&error).to_string())?;
     Ok((
         Clients { calls, watches, url: config.cluster_url, namespace: config.default_namespace, clock, transport },
         token,
     ))
+}
+
+fn in_cluster() -> Result<(Config, Token), FileFault> {
+    let mut config = Config::incluster().map_err(|error| of_service_account(&error))?;
+    Token::take_from(&mut config.auth_info, None).map(|token| (config, token))
 }
 
 fn make_transport(config: &Config, own: &OwnObject, attempt_timeout: &AttemptTimeout) -> kube::Result<Arc<Transport>> {
@@ -138,20 +140,18 @@ fn make_client(
     config: &Config,
     transport: Arc<Transport>,
     token: watch::Receiver<Option<HeaderValue>>,
-    of_plugin: Option<&AuthLayer>,
     clock: ServerClock,
 ) -> kube::Result<Client> {
     let authorize = move |mut request: Request<kube::client::Body>| {
         request.headers_mut().extend(token.borrow().clone().map(|value| (AUTHORIZATION, value)));
         request
     };
-    let of_config = config.auth_layer()?;
     let service = ServiceBuilder::new()
         .map_response(delay_in_body)
         .map_response(move |response| clock.note(response))
         .map_request(authorize)
         .layer(config.base_uri_layer())
-        .option_layer(of_plugin.or(of_config.as_ref()))
+        .option_layer(config.auth_layer()?)
         .layer(config.extra_headers_layer()?)
         .service_fn(move |request| Arc::clone(&transport).send(request).boxed());
     Ok(Client::new(service, config.default_namespace.clone()))
@@ -200,9 +200,6 @@ fn of_client(error: &kube::Error) -> FileFault {
         kube::Error::RustlsTls(_) => {
             "has settings for TLS that cannot be used; check the certificate authority, tls-server-name, and that a \
              client certificate is the first of its chain"
-        }
-        kube::Error::Auth(_) => {
-            "has a credential plugin that has failed; kubectl --kubeconfig <this file> get pods says why"
         }
         _ => "has settings with which no client for the API server can be created",
     })

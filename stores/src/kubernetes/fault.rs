@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantArray};
 
-use super::plugin;
 use super::transport::GivenUp;
 use crate::named::Named as _;
 
@@ -220,9 +219,6 @@ impl ApiFault {
 
     /// Classifies an error of the client library.
     pub fn of(operation: ApiOperation, error: &kube::Error) -> Self {
-        if let Some(why) = plugin::failure_in(error) {
-            return Self::unusable(operation, why, true);
-        }
         let kube::Error::Api(status) = error else {
             let cause = innermost(error);
             let code = if cause.is::<GivenUp>() { ApiCode::Timeout } else { ApiCode::Unavailable };

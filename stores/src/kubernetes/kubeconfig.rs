@@ -12,7 +12,7 @@ use secrecy::ExposeSecret;
 
 use super::plugin;
 use super::proxy::is_behind_proxy;
-use super::token::inline_token;
+use super::token::{Token, inline_token};
 use crate::files::{self, FileFault, FilePosition};
 use crate::pem::{self, PairFault};
 
@@ -83,7 +83,7 @@ impl KubeconfigFile {
 
     /// Waits for the credential plugin, if there is one. A login can take far longer than a request may.
     pub(crate) fn run_plugin(&self) -> Result<(), String> {
-        if self.has_plugin { plugin::log_in(self.read().map_err(|fault| fault.to_string())?) } else { Ok(()) }
+        if self.has_plugin { self.log_in().map(drop) } else { Ok(()) }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -104,8 +104,18 @@ impl KubeconfigFile {
         self.clusters > 1
     }
 
-    /// The file's present settings for the cluster of the start. Reading files can block.
-    pub(crate) fn read(&self) -> Result<Config, FileFault> {
+    /// The file's present settings for the cluster of the start, and the token. Reading files can block, and so can a
+    /// plugin. A message has the file's name first, then this error.
+    pub(super) fn log_in(&self) -> Result<(Config, Token), String> {
+        let mut config = self.read().map_err(|fault| fault.to_string())?;
+        let (user, describe) = (&mut config.auth_info, |fault: FileFault| fault.to_string());
+        let expires_at = plugin::log_in(user)?;
+        load_client_certificate(user).map_err(describe)?;
+        let token = Token::take_from(user, expires_at).map_err(describe)?;
+        Ok((config, token))
+    }
+
+    fn read(&self) -> Result<Config, FileFault> {
         let mut parsed = parse(&self.path)?;
         // A context that is gone may have been renamed. Then the current one is used, if it has the same server.
         if find_context(&parsed, &self.context).is_some() {
@@ -119,7 +129,6 @@ impl KubeconfigFile {
             ));
         }
         self.namespace().unwrap_or("default").clone_into(&mut config.default_namespace);
-        load_client_certificate(&mut config.auth_info)?;
         Ok(config)
     }
 }

@@ -1,22 +1,24 @@
 //! Runs the credential plugin of a kubeconfig, for an operator's commands.
 //!
-//! The library runs the plugin and refreshes its token. But it has no time limit, it would run the plugin twice for each
-//! client, and its errors contain the plugin's output and environment.
+//! The library is never given the plugin. It would run it several times for each client and without a time limit, panic
+//! on a token that ends in a newline, and put the plugin's output and environment into its errors.
 
-use std::error::Error;
 use std::io::{self, IsTerminal as _};
-use std::sync::{OnceLock, mpsc};
+use std::process::{Command, Output, Stdio};
+use std::sync::{Mutex, PoisonError, mpsc};
+use std::thread;
 use std::time::Duration;
-use std::{fs, iter, thread};
 
-use kube::Config;
-use kube::client::middleware::AuthLayer;
-use kube::client::{AuthError, ConfigExt as _};
-use kube::config::{AuthInfo, ExecInteractiveMode};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use kube::config::{AuthInfo, ExecConfig, ExecInteractiveMode};
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, gettid};
+use nix::unistd::Pid;
+use serde::Deserialize;
+use serde_json::json;
 
 use crate::input::{HumanDuration, printable, redacted};
+use crate::time::WallTime;
+use crate::{clock, timestamps};
 
 /// The plugins of the cloud providers take a few seconds.
 const UNATTENDED_TIMEOUT: Duration = Duration::from_secs(20);
@@ -25,82 +27,107 @@ const TERMINAL_TIMEOUT: Duration = Duration::from_mins(2);
 /// How much of a plugin's standard error a message repeats. That is enough for a cause and its advice.
 const STDERR_CHARS_MAX: usize = 500;
 
-/// What adds the plugin's token to requests; `None`: the plugin issues client certificates.
-type Login = Result<Option<AuthLayer>, String>;
+/// A process has one kubeconfig. All its clients share the login, because each run of a plugin may prompt a person.
+static LOGIN: Mutex<Option<Login>> = Mutex::new(None);
 
-/// A process has one kubeconfig, and all its clients share the login.
-static LOGIN: OnceLock<Login> = OnceLock::new();
-
-/// Runs the plugin, unless this process has done so. A message has the file's name first, then this error.
-pub(super) fn log_in(config: Config) -> Result<(), String> {
-    let has_terminal = io::stdin().is_terminal();
-    let limit = if has_terminal { TERMINAL_TIMEOUT } else { UNATTENDED_TIMEOUT };
-    LOGIN.get_or_init(|| run(config, has_terminal, limit)).as_ref().map(drop).map_err(Clone::clone)
+#[derive(Deserialize)]
+struct ExecCredential {
+    status: Credential,
 }
 
-/// Removes a plugin that has issued a token from the user's settings. The library does not hand out a plugin's
-/// certificate, so such a plugin stays, and runs for each client.
-pub(super) fn take_from(user: &mut AuthInfo) -> Option<&'static AuthLayer> {
-    let layer = LOGIN.get()?.as_ref().ok()?.as_ref()?;
-    user.exec.take().map(|_| layer)
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Credential {
+    token: Option<String>,
+    client_certificate_data: Option<String>,
+    client_key_data: Option<String>,
+    expiration_timestamp: Option<String>,
 }
 
-/// The message for a request that has failed because the plugin did not refresh its token.
-pub(super) fn failure_in(error: &kube::Error) -> Option<String> {
-    Some(format!("the credential plugin of --kubeconfig {}", explain(auth_error(error)?)))
+struct Login {
+    credential: Credential,
+    /// `None` also if the credential has arrived expired by this machine's clock. Another run would not change that.
+    expires_at: Option<WallTime>,
 }
 
-fn run(mut config: Config, has_terminal: bool, limit: Duration) -> Login {
-    let Some(plugin) = &mut config.auth_info.exec else { return Ok(None) };
-    let (command, hint) = (redacted(plugin.command.as_deref().unwrap_or_default()), plugin.install_hint.clone());
-    let failed = |why: &str| format!("has the credential plugin {command}, which {why}");
-    if !has_terminal && plugin.interactive_mode.replace(ExecInteractiveMode::Never) == Some(ExecInteractiveMode::Always)
-    {
-        return Err(failed("has interactiveMode: Always; run this command on a terminal"));
-    }
-    let ((started, thread_id), (ended, result)) = (mpsc::channel(), mpsc::channel());
-    let runner = thread::Builder::new().spawn(move || {
-        started.send(gettid()).ok();
-        ended.send(config.auth_layer()).ok();
-    });
-    runner.map_err(|error| failed(&format!("cannot be started: {error}")))?;
-    let Ok(result) = result.recv_timeout(limit) else {
-        thread_id.try_iter().for_each(kill_children);
-        let limit = HumanDuration(limit);
-        return Err(failed(&format!("has returned no token within {limit}; log in with kubectl, then try again")));
+/// Replaces the plugin in the user's settings with its token or certificate, and returns when these expire. The plugin
+/// runs unless an earlier result is still valid. A message has the file's name first, then this error.
+pub(super) fn log_in(user: &mut AuthInfo) -> Result<Option<WallTime>, String> {
+    let Some(plugin) = user.exec.take() else { return Ok(None) };
+    let mut login = LOGIN.lock().unwrap_or_else(PoisonError::into_inner);
+    let Login { credential, expires_at } = match &mut *login {
+        Some(valid) if !has_passed(valid.expires_at) => valid,
+        missing => {
+            let has_terminal = io::stdin().is_terminal();
+            let limit = if has_terminal { TERMINAL_TIMEOUT } else { UNATTENDED_TIMEOUT };
+            missing.insert(run(&plugin, has_terminal, limit).map_err(|why| {
+                format!("has the credential plugin {}, which {why}", redacted(&plugin.command.unwrap_or_default()))
+            })?)
+        }
     };
-    result.map_err(|error| match (auth_error(&error), hint) {
-        (Some(error @ AuthError::AuthExecStart(_)), Some(hint)) => {
-            failed(&format!("{}. {}", explain(error), one_line(&hint)))
-        }
-        (error, _) => failed(&explain(error.unwrap_or(&AuthError::ExecPluginFailed))),
-    })
-}
-
-/// The library does not reveal the plugin's process, but the kernel lists the children of each thread.
-fn kill_children(thread: Pid) {
-    let children = fs::read_to_string(format!("/proc/self/task/{thread}/children")).unwrap_or_default();
-    for child in children.split_whitespace().filter_map(|id| id.parse().ok()) {
-        kill(Pid::from_raw(child), Signal::SIGKILL).ok();
+    user.token = credential.token.clone().map(Into::into);
+    if let Some(certificate) = credential.client_certificate_data.as_ref().filter(|text| !text.is_empty()) {
+        user.client_certificate_data = Some(BASE64_STANDARD.encode(certificate));
+        user.client_key_data = credential.client_key_data.as_ref().map(|key| BASE64_STANDARD.encode(key).into());
     }
+    Ok(*expires_at)
 }
 
-fn auth_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a AuthError> {
-    iter::successors(Some(error), |error| (*error).source()).find_map(|error| error.downcast_ref())
+pub(super) fn has_passed(expiry: Option<WallTime>) -> bool {
+    expiry.is_some_and(|at| at <= clock::now().wall)
 }
 
-/// Like kubectl, this shows the plugin's standard error. The token is in its standard output.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the library's enum, which grows")]
-fn explain(error: &AuthError) -> String {
-    match error {
-        AuthError::AuthExecStart(error) => format!("cannot be started: {error}; install it, or correct its command"),
-        AuthError::AuthExecRun { out, .. } => {
-            let said = one_line(&String::from_utf8_lossy(&out.stderr));
-            let colon = if said.is_empty() { "" } else { ": " };
-            format!("has failed ({}){colon}{said}; log in to the cluster's provider again", out.status)
-        }
-        _ => "has returned no valid ExecCredential; kubectl --kubeconfig <this file> get pods says why".to_owned(),
+fn run(plugin: &ExecConfig, has_terminal: bool, limit: Duration) -> Result<Login, String> {
+    if !has_terminal && plugin.interactive_mode == Some(ExecInteractiveMode::Always) {
+        return Err("has interactiveMode: Always; run this command on a terminal".into());
     }
+    let is_interactive = has_terminal && plugin.interactive_mode != Some(ExecInteractiveMode::Never);
+    let output = output_of(plugin, is_interactive, limit)?;
+    if !output.status.success() {
+        // Like kubectl, this shows the standard error. The token is in the standard output.
+        let said = one_line(&String::from_utf8_lossy(&output.stderr));
+        let colon = if said.is_empty() { "" } else { ": " };
+        return Err(format!("has failed ({}){colon}{said}; log in to the cluster's provider again", output.status));
+    }
+    let credential = serde_saphyr::from_slice::<ExecCredential>(&output.stdout)
+        .ok()
+        .map(|parsed| parsed.status)
+        .filter(|it| it.token.is_some() || it.client_certificate_data.is_some())
+        .ok_or("has returned no valid ExecCredential; kubectl --kubeconfig <this file> get pods says why")?;
+    let expires_at = credential.expiration_timestamp.as_deref().and_then(timestamps::parse_time);
+    Ok(Login { credential, expires_at: expires_at.filter(|at| !has_passed(Some(*at))) })
+}
+
+fn output_of(plugin: &ExecConfig, is_interactive: bool, limit: Duration) -> Result<Output, String> {
+    let cannot_start = |error: io::Error| {
+        let hint = plugin.install_hint.as_deref().map(|hint| format!(". {}", one_line(hint))).unwrap_or_default();
+        format!("cannot be started: {error}; install it, or correct its command{hint}")
+    };
+    let child = command(plugin, is_interactive).spawn().map_err(cannot_start)?;
+    let (pid, (ended, output)) = (Pid::from_raw(child.id().cast_signed()), mpsc::channel());
+    thread::Builder::new().spawn(move || ended.send(child.wait_with_output())).map_err(cannot_start)?;
+    let output = output.recv_timeout(limit).map_err(|_elapsed| {
+        kill(pid, Signal::SIGKILL).ok();
+        format!("has returned no token within {}; log in with kubectl, then try again", HumanDuration(limit))
+    })?;
+    output.map_err(cannot_start)
+}
+
+/// The command with the input that Kubernetes specifies for a plugin.
+fn command(plugin: &ExecConfig, is_interactive: bool) -> Command {
+    let mut spec = json!({"interactive": is_interactive});
+    if plugin.provide_cluster_info {
+        spec["cluster"] = json!(plugin.cluster);
+    }
+    let input = json!({"apiVersion": plugin.api_version, "kind": "ExecCredential", "spec": spec});
+    let variables = plugin.env.iter().flatten().filter_map(|it| it.get("name").zip(it.get("value")));
+    let mut command = Command::new(plugin.command.as_deref().unwrap_or_default());
+    command.args(plugin.args.iter().flatten()).envs(variables).env("KUBERNETES_EXEC_INFO", input.to_string());
+    command.stdout(Stdio::piped());
+    if !is_interactive {
+        command.stdin(Stdio::null()).stderr(Stdio::piped());
+    }
+    command
 }
 
 fn one_line(text: &str) -> String {
@@ -113,9 +140,23 @@ mod tests {
 
     #[test]
     fn a_plugin_that_hangs_is_given_up() {
-        let mut config = Config::new("https://127.0.0.1:1".parse().unwrap());
-        config.auth_info.exec = serde_json::from_str(r#"{"command": "sleep", "args": ["60"]}"#).unwrap();
-        let said = run(config, false, Duration::from_millis(200)).err().unwrap();
-        assert!(said.contains("\"sleep\", which has returned no token within 200ms"), "{said}");
+        let plugin = serde_json::from_str(r#"{"command": "sleep", "args": ["60"]}"#).unwrap();
+        let said = run(&plugin, false, Duration::from_millis(200)).err().unwrap();
+        assert!(said.contains("has returned no token within 200ms"), "{said}");
+    }
+
+    #[test]
+    fn a_plugin_runs_again_only_when_its_credential_has_expired() {
+        let script = r#"echo "{\"status\": {\"token\": \"$$\", \"expirationTimestamp\": \"2100-01-01T00:00:00Z\"}}""#;
+        let token = || {
+            let exec = serde_json::from_value(json!({"command": "sh", "args": ["-c", script]})).unwrap();
+            let mut user = AuthInfo { exec, ..AuthInfo::default() };
+            assert!(log_in(&mut user).unwrap().is_some());
+            secrecy::ExposeSecret::expose_secret(&user.token.unwrap()).to_owned()
+        };
+        let first = token();
+        assert_eq!(token(), first);
+        LOGIN.lock().unwrap().as_mut().unwrap().expires_at = Some(clock::now().wall);
+        assert_ne!(token(), first);
     }
 }

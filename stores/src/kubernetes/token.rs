@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::clock;
 use crate::files::{self, FileFault};
-use crate::time::Instant;
+use crate::time::{Instant, WallTime};
 
 /// How long a token from a file is used. The kubelet replaces a token at least two minutes before it expires.
 const REREAD_INTERVAL: Duration = Duration::from_secs(50);
@@ -29,18 +29,20 @@ pub(super) struct Token {
     header: watch::Sender<Option<HeaderValue>>,
     file: Option<PathBuf>,
     read_at: Instant,
+    /// When the token or the client certificate of a plugin expires.
+    pub(super) expires_at: Option<WallTime>,
     /// The last read of the file. There is only one at a time.
     reading: Option<JoinHandle<()>>,
 }
 
 impl Token {
     /// Removes the token from the user's settings. Reading its file can block.
-    pub(super) fn take_from(user: &mut AuthInfo) -> Result<Self, FileFault> {
+    pub(super) fn take_from(user: &mut AuthInfo, expires_at: Option<WallTime>) -> Result<Self, FileFault> {
         let inline = inline_token(user)?;
         user.token = None;
         let file = user.token_file.take().filter(|_| inline.is_none()).map(PathBuf::from);
         let header = inline.or(file.as_deref().map(read).transpose()?);
-        Ok(Self { header: watch::Sender::new(header), file, read_at: clock::now().boot, reading: None })
+        Ok(Self { header: watch::Sender::new(header), file, read_at: clock::now().boot, expires_at, reading: None })
     }
 
     /// The value of `Authorization`, now and later.
@@ -100,7 +102,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "first\n").unwrap();
         let mut user = AuthInfo { token_file: Some(file.path().display().to_string()), ..AuthInfo::default() };
-        let mut token = Token::take_from(&mut user).unwrap();
+        let mut token = Token::take_from(&mut user, None).unwrap();
         let header = token.header();
         for (content, after, expected) in [
             ("second\r\n", Duration::ZERO, "Bearer first"),
