@@ -38,6 +38,8 @@ pub enum Protection {
     NoInheritedOwner,
     /// A request is given up at the attempt timeout.
     NoLateResponses,
+    /// A connection stays in use although each request on it fails.
+    NoNewConnection,
     /// In a planned stop, the guardian keeps the deadline that it had before.
     NoRenewalInDrain,
     /// In a planned stop, the guardian's deadline ignores the promise of a deputy.

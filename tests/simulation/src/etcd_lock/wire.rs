@@ -197,6 +197,9 @@ impl EtcdWorld {
         else {
             return;
         };
+        if self.is_refused_by_proxy(node, member) {
+            return self.refuse_request(ticket);
+        }
         let unary =
             matches!(waiting, PendingRequest::Call(_) | PendingRequest::Nobody | PendingRequest::ParallelConfirm(_));
         match self.store.network.delivery(self.now, node, member, Direction::To, unary) {

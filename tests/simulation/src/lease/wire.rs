@@ -52,6 +52,9 @@ impl LeaseWorld {
 
     /// A request has reached its API server.
     pub(super) fn arrives(&mut self, sent: SentRequest) {
+        if self.is_refused_by_proxy(sent.node, 0) {
+            return self.answers(&sent, Err(RecordError::new(RecordErrorKind::Unknown, "bad gateway")));
+        }
         let server = &self.store.servers[self.server_of(sent.node)];
         if server.down_until > self.now {
             return self.answers(&sent, Err(RecordError::new(RecordErrorKind::Unknown, "connection refused")));

@@ -22,6 +22,9 @@ pub(crate) enum WatchFault {
 impl RowWorld {
     /// A request has reached the store.
     pub(super) fn arrives(&mut self, sent: SentRequest) {
+        if !self.store.is_file() && self.is_refused_by_proxy(sent.node, 0) {
+            return self.fails(&sent, RecordErrorKind::Unknown, "the pooler has no server");
+        }
         let (store, machine) = (&self.store, &self.nodes[sent.node]);
         let is_claim = matches!(&sent.call, RecordCall::Write(write) if write.begins_term);
         let mut waits_until = store.frozen_until.max(if is_claim { store.claims_wait_until } else { 0 });

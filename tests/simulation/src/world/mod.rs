@@ -10,6 +10,7 @@ mod guardian;
 mod invariants;
 mod judge;
 mod node;
+mod proxy;
 mod slow_store;
 mod store;
 mod succession;
@@ -172,6 +173,8 @@ pub(crate) struct World<S: Store> {
     succession: Option<Succession>,
     /// Present in the fault profile `deputies`.
     deputies: Option<Deputies>,
+    /// It refuses requests only in the fault profile `slow`.
+    proxy: proxy::Proxy,
     seeds: SeededRandom,
     plan: Vec<PlannedFault<S::Fault>>,
     agenda: Agenda<WorldEvent<S::Event>>,
@@ -197,6 +200,7 @@ impl<S: Store> World<S> {
             feature_random: SeededRandom::of(scenario.seed, "company in the world"),
             succession: None,
             deputies: None,
+            proxy: proxy::Proxy::default(),
             seeds: SeededRandom::of(scenario.seed, "candidates"),
             plan: Vec::new(),
             agenda: Agenda::new(),

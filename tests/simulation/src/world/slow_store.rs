@@ -1,5 +1,6 @@
 //! The fault profile `slow`, and its judge of progress. Every response is late, but renewals still fit into the lease. So a
 //! leader must last, a new process must take over, and the load on the store must stay about the same.
+//! At the end, a proxy loses its server, and somebody must lead again over a new connection.
 
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use bellwether_core::election::PublicState;
 use bellwether_core::timings::Timings;
 
 use super::{MachineFault, Store, StoreFault, World, broken};
+use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::{RunOutcome, Scenario};
 
@@ -18,6 +20,8 @@ const RENEWAL_SLACK: Duration = Duration::from_millis(400);
 const START_TIME: Duration = Duration::from_secs(20);
 /// The responses that a new process waits for, one after another, before it leads.
 const START_ROUND_TRIPS: u32 = 12;
+/// Long enough for the longest pause between two new connections.
+const AWAY_MAX: Duration = Duration::from_secs(60);
 /// A leader is watched for this many leases.
 const LEASES: u32 = 4;
 
@@ -66,8 +70,24 @@ impl<S: Store> World<S> {
             self.strike(node, if are_killed { MachineFault::Kill { rest } } else { MachineFault::Terminate { rest } });
         }
         self.run_for(rest, |_| false);
-        self.await_leader(self.longest_lease() * 2 + by * START_ROUND_TRIPS);
+        let start_time = self.longest_lease() * 2 + by * START_ROUND_TRIPS;
+        self.await_leader(start_time);
         self.watch_leader();
+        if self.connections_through_proxy() > 0 {
+            self.move_store(random.between(Duration::ZERO, AWAY_MAX), start_time);
+        }
+    }
+
+    fn move_store(&mut self, away: Duration, start_time: Duration) {
+        self.note(format!("the store has a new address after {away:?}, and the proxy refuses each request"));
+        self.tally.count_fault("store moved behind a proxy");
+        self.proxy.refuses_until = self.now + nanos(away) + 1;
+        self.run_for(away, |_| false);
+        let (replaced, most) = (self.proxy.replaced, self.connections_through_proxy() * (4 + away.as_secs() / 6));
+        self.require(replaced <= most, format!("{replaced} new connections within {away:?}"));
+        // Whoever leads after this time has reached the store again.
+        self.run_for(START_TIME + self.longest_lease(), |_| false);
+        self.await_leader(start_time);
     }
 
     fn await_leader(&mut self, wait_for_store: Duration) {
