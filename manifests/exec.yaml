@@ -82,6 +82,8 @@ spec:
             - --app-health=pod
             - --container-name=app
             - --drain-timeout=25s
+            # Only the program gets SIGTERM, as it would from the kubelet.
+            - --kill-mode=mixed
             - --command-health=http://localhost:8080/
             - --
           args: [sh, -c, cd /dev/shm && hostname > index.html && exec httpd -f -p 8080]

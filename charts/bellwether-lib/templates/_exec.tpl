@@ -45,15 +45,22 @@ emptyDir on disk. In memory, the binary would count against the pod's memory lim
 {{- toYaml $annotations -}}
 {{- end }}
 
-{{/* The flags that `bellwether exec` has besides the sidecar's, as a list. */}}
+{{/*
+The flags that `bellwether exec` has besides the sidecar's, as a list. The kubelet signals only a container's first process, so the
+default kill mode is `mixed`. Bellwether refuses that mode with a drain timeout of 4 s or less. Takes a list of the arguments
+and the settings.
+*/}}
 {{- define "bellwether.execArguments" -}}
-{{- with .config.exec.killMode }}
+{{- $config := (first .).config -}}
+{{- $extra := include "bellwether.extraSettings" $config.sidecar | fromYaml -}}
+{{- $drain := include "bellwether.milliseconds" (dict "text" (get $extra "drain-timeout") "default" (int64 (last .).timings.drainTimeout)) -}}
+{{- with $config.exec.killMode | default (and (gt (int64 $drain) 4000) (not (hasKey $extra "kill-mode")) "mixed") }}
 - --kill-mode={{ . }}
 {{- end }}
-{{- with .config.exec.restart }}
+{{- with $config.exec.restart }}
 - --restart={{ . }}
 {{- end }}
-{{- range (include "bellwether.commandHealth" (include "bellwether.execOriginal" . | fromYaml) | fromYaml).args }}
+{{- range (include "bellwether.commandHealth" (include "bellwether.execOriginal" (first .) | fromYaml) | fromYaml).args }}
 - {{ toJson . }}
 {{- end }}
 {{- end }}
@@ -66,7 +73,8 @@ emptyDir on disk. In memory, the binary would count against the pod's memory lim
   {{- if eq (toString .name) (include "bellwether.execName" $arguments) -}}
     {{- $sidecar := include "bellwether.sidecar" $arguments | fromYaml -}}
     {{- $_ := set $sidecar "env" (concat $sidecar.env (include "bellwether.commandHealth" . | fromYaml).env) -}}
-    {{- $flags := concat (rest $sidecar.args) (include "bellwether.execArguments" $arguments | fromYamlArray) -}}
+    {{- $settings := include "bellwether.settings" $arguments | fromYaml -}}
+    {{- $flags := concat (rest $sidecar.args) (include "bellwether.execArguments" (list $arguments $settings) | fromYamlArray) -}}
     {{- $_ := set . "args" (concat (list "exec") $flags (list "--") .command (.args | default list)) -}}
     {{- $_ := set . "command" (list "/bellwether") -}}
     {{- $_ := set . "terminationMessagePolicy" (.terminationMessagePolicy | default $sidecar.terminationMessagePolicy) -}}
@@ -105,7 +113,7 @@ emptyDir on disk. In memory, the binary would count against the pod's memory lim
   {{- if not (regexMatch "^(pod([?].*)?)?$" ($config.appHealth.target | default "")) -}}
     {{- $faults = append $faults "appHealth.target is a probe, which a replica must pass before it leads, but the program of exec.container starts only on the leader: remove appHealth.target, and give the container a livenessProbe" -}}
   {{- end -}}
-  {{- range $flag, $_ := include "bellwether.flags" (include "bellwether.execArguments" $arguments | fromYamlArray) | fromYaml -}}
+  {{- range $flag, $_ := include "bellwether.flags" (include "bellwether.execArguments" . | fromYamlArray) | fromYaml -}}
     {{- if hasKey $extra $flag -}}
       {{- $source := get (dict "kill-mode" "exec.killMode" "restart" "exec.restart") $flag | default "the container's livenessProbe" -}}
       {{- $faults = append $faults (printf "sidecar.extraArgs or sidecar.extraEnv sets --%s, which the chart takes from %s: remove one of them" $flag $source) -}}

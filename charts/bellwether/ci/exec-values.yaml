@@ -1,5 +1,5 @@
 # An unchanged server that runs only on the leader.
-exec: {container: server, killMode: mixed, restart: on-failure}
+exec: {container: server, restart: on-failure}
 lock: {kind: lease}
 timings: {failoverTime: 3s, leaseTtl: 15s}
 leaderPort: {enabled: true}

@@ -41,12 +41,34 @@ fn the_program_keeps_its_arguments_its_user_and_its_time_to_stop() -> Result<()>
     let own = json!({"env": [{"name": "OWN", "value": "1"}], "securityContext": {"runAsUser": 1_000_680_000}});
     for version in [3, 4] {
         let pod = wrapped_pod(&OwnChart::new(version)?, &own, &json!({}))?;
-        let expected = "exec|--lock=lease|--lease-name=web|--|serve|--election=$(OWN)|{{ on }}|007|no|a\n---\nb\n";
+        let expected = "exec|--lock=lease|--lease-name=web|--kill-mode=mixed|--|serve|--election=$(OWN)|{{ on }}|007|no|a\n---\nb\n";
         ensure!(arguments(&pod)?.join("|") == expected, "{pod:#}");
         let app = &pod["containers"][0];
         ensure!(app["securityContext"] == own["securityContext"] && app["env"][0] == own["env"][0], "{app:#}");
         ensure!(pod["containers"] == json!([app, {"name": "logs", "image": "logs"}]), "{pod:#}");
         ensure!(variable(&pod, "BELLWETHER_DRAIN_TIMEOUT") == Some("595s"), "{pod:#}");
+    }
+    Ok(())
+}
+
+/// Bellwether refuses to start with a repeated flag, and with `mixed` if the drain timeout is too short.
+#[test]
+fn only_the_program_gets_sigterm_unless_the_user_sets_a_mode_or_leaves_no_time() -> Result<()> {
+    let chart = OwnChart::new(4)?;
+    let argument = |flag: &str| json!({"sidecar": {"extraArgs": [flag]}});
+    let from_map = json!({"name": "BELLWETHER_KILL_MODE", "valueFrom": {"configMapKeyRef": {"name": "a", "key": "b"}}});
+    for (values, expected) in [
+        (json!({"timings": {"drainTimeout": "4s1ms"}}), "mixed"),
+        (json!({"timings": {"drainTimeout": "4s"}}), ""),
+        (argument("--drain-timeout=5s"), "mixed"),
+        (argument("--drain-timeout=4s"), ""),
+        (json!({"exec": {"container": "app", "killMode": "group"}}), "group"),
+        (argument("--kill-mode=group"), "group"),
+        (json!({"sidecar": {"extraEnv": [from_map]}}), ""),
+    ] {
+        let arguments = arguments(&wrapped_pod(&chart, &json!({}), &values)?)?;
+        let modes: String = arguments.iter().filter_map(|it| it.strip_prefix("--kill-mode=")).collect();
+        ensure!(modes == expected, "{values}: {arguments:?}");
     }
     Ok(())
 }

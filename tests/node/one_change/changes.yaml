@@ -102,7 +102,7 @@
     appHealth.startGrace: [1ms]
 - begins: {exec: {container: app}}
   changes:
-    exec.killMode: [mixed]
+    exec.killMode: [group]
     exec.restart: [always]
     etcd.endpoints: [[$OTHER_ETCD]]
 - begins: {leaderPort: {enabled: true}}
