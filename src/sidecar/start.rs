@@ -222,8 +222,9 @@ fn contender(config: &Config, election: &Election) -> Contender {
 fn settings(config: &Config) -> Result<Settings, SidecarError> {
     let application = match &config.app_health {
         None => AppHealthCheck::NotChecked,
-        Some(AppHealthConfig::Probed(_)) => AppHealthCheck::Checked,
-        Some(AppHealthConfig::Pod(_)) => AppHealthCheck::Watched,
+        // Under `bellwether exec` the command is the leader's work, and what is probed runs on standbys too.
+        Some(AppHealthConfig::Probed(_)) if !config.runs_a_command() => AppHealthCheck::Checked,
+        Some(AppHealthConfig::Probed(_) | AppHealthConfig::Pod(_)) => AppHealthCheck::Watched,
     };
     let Preference { priority, prefer_after } = config.preference;
     Ok(Settings {

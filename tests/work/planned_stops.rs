@@ -76,6 +76,26 @@ fn a_worker_that_has_outlived_the_command_gets_one_sigterm() -> Result<()> {
     })
 }
 
+#[test]
+fn the_release_waits_for_the_last_200_but_not_for_the_end_of_a_checked_application() -> Result<()> {
+    each([true, false], |is_signalled| {
+        let fixture = WorkFixture::new()?;
+        let flags = ["--app-health", "exec:true", "--answer-validity", "2s"];
+        let mut one = start(&fixture, &[&flags[..], &LONG_DRAIN].concat(), "exec sh job")?;
+        let (asked, (status, body)) = (Moment::now(), one.leader()?);
+        let valid_for = Duration::from_millis(body["valid_for_ms"].as_u64().unwrap_or_default());
+        ensure!(status == 200 && !valid_for.is_zero(), "{body}");
+        if is_signalled {
+            one.signal(Signal::SIGTERM)?
+        } else {
+            fs::write(fixture.path("finish"), "")?
+        }
+        wait_for("the release", || Ok(!fixture.store.is_held()?))?;
+        ensure!(Moment::now() >= asked.after(valid_for), "{}", one.log_tail());
+        Ok(())
+    })
+}
+
 /// The default stop timeout of this lease is as long as the whole planned stop.
 #[test]
 fn a_long_lease_takes_no_time_from_a_job() -> Result<()> {

@@ -120,7 +120,7 @@ pub enum AppHealthCheck {
     NotChecked,
     /// `Event::AppHealth` reports its health and `Event::AppExit` its end. Before the first `AppHealth` it is starting.
     Checked,
-    /// `Event::AppHealth` reports its health. Its end is reported too late for a leader that stops to wait for it.
+    /// `Event::AppHealth` reports its health. A leader that stops does not wait for its end.
     Watched,
 }
 
