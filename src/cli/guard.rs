@@ -21,10 +21,6 @@ pub struct GuardFlags {
     #[arg(long, value_name = "NUMBER")]
     pub standalone: Option<RawFd>,
 
-    /// If the command exits by itself, the processes that it has started stay.
-    #[arg(long)]
-    pub may_leave_processes: bool,
-
     /// As `--kill-mode mixed`.
     #[arg(long)]
     pub mixed: bool,
@@ -40,7 +36,7 @@ pub fn guard(flags: &GuardFlags) -> Exit {
         return fail(Exit::Configuration, fault);
     }
     let kill_mode = if flags.mixed { work::KillMode::Mixed } else { work::KillMode::Group };
-    match work::guard(&flags.command, &flags.lock_descriptors, flags.standalone, flags.may_leave_processes, kill_mode) {
+    match work::guard(&flags.command, &flags.lock_descriptors, flags.standalone, kill_mode) {
         Ok(()) => Exit::Done,
         Err(error @ work::GuardianError::NoSocket) => fail(Exit::Configuration, error),
         Err(error @ (work::GuardianError::System(_) | work::GuardianError::Order(_))) => fail(Exit::Internal, error),

@@ -61,8 +61,7 @@ impl From<Errno> for GuardianError {
 
 /// Runs the command by the orders on stdin, until none of its processes are left.
 ///
-/// With `input` it is a standalone command, which runs as under cron: it reads that descriptor, and has its own
-/// session. With `may_leave_processes`, those that it has started stay if it exits by itself.
+/// With `input` it is a standalone command, which reads that descriptor and has its own session.
 ///
 /// # Errors
 /// When the guardian cannot work. Then the command does not run.
@@ -70,7 +69,6 @@ pub fn guard(
     command: &[OsString],
     locks: &[RawFd],
     input: Option<RawFd>,
-    may_leave_processes: bool,
     kill_mode: KillMode,
 ) -> Result<(), GuardianError> {
     let bellwether = stdin_socket()?;
@@ -80,7 +78,7 @@ pub fn guard(
     sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::all()), None)?;
     prctl::set_child_subreaper(true)?;
     prctl::set_name(GUARDIAN_NAME)?;
-    Guardian::new(bellwether, command, input, may_leave_processes, kill_mode)?.run()
+    Guardian::new(bellwether, command, input, kill_mode)?.run()
 }
 
 /// Keeps a descriptor that bellwether left open. The command does not inherit it.
@@ -115,7 +113,7 @@ enum CommandPhase {
     Leftovers(Pid),
     /// The command is reaped. The processes that are left are not in its group.
     Strays,
-    /// It was never started, nothing is left, or what is left may stay.
+    /// It was never started, or nothing is left.
     Over,
 }
 
@@ -124,10 +122,7 @@ enum CommandKind {
     /// Bellwether stops it with an order, and other signals mean nothing to the guardian.
     OfLeader,
     /// A signal asks it to end, and it has no time limit for that.
-    Standalone {
-        /// It is false after such a signal.
-        may_leave_processes: bool,
-    },
+    Standalone,
 }
 
 struct Guardian {
@@ -160,7 +155,6 @@ impl Guardian {
         bellwether: UnixStream,
         argv: &[OsString],
         input: Option<OwnedFd>,
-        may_leave_processes: bool,
         kill_mode: KillMode,
     ) -> Result<Self, GuardianError> {
         let mut child_signal = SigSet::empty();
@@ -169,8 +163,7 @@ impl Guardian {
         let Some((program, arguments)) = argv.split_first() else { return Err(GuardianError::NoSocket) };
         let mut command = Command::new(program);
         command.args(arguments);
-        let kind =
-            if input.is_some() { CommandKind::Standalone { may_leave_processes } } else { CommandKind::OfLeader };
+        let kind = if input.is_some() { CommandKind::Standalone } else { CommandKind::OfLeader };
         match input {
             Some(input) => in_own_session(command.stdin(input)),
             None => command.stdin(Stdio::null()).process_group(0),
@@ -277,14 +270,11 @@ impl Guardian {
         self.tend_leftovers();
         self.act();
         let (CommandPhase::Running(leader) | CommandPhase::Leftovers(leader)) = self.phase else { return };
-        if let CommandKind::Standalone { may_leave_processes } = &mut self.kind
+        if self.kind == CommandKind::Standalone
             && [SIGTERM, SIGINT, SIGQUIT, SIGHUP].contains(&number)
+            && !self.leftovers.on_request(clock::now().boot, number, leader, &live_descendants())
         {
-            // SIGHUP also asks a program to read its settings again.
-            *may_leave_processes &= number == SIGHUP;
-            if !self.leftovers.on_request(clock::now().boot, number, leader, &live_descendants()) {
-                return self.cut_leftovers_short(number);
-            }
+            return self.cut_leftovers_short(number);
         }
         if !self.leftovers.is_tolerating() && self.drain.as_mut().is_none_or(|drain| drain.passes_on(number)) {
             self.send_to([leader], number);
@@ -383,19 +373,12 @@ impl Guardian {
     }
 
     fn command_ended(&mut self, leader: Pid) {
-        let (ending, now) = (exit_of(leader), clock::now());
+        let ending = exit_of(leader);
         if let Some(ending) = ending {
             self.send_message(&GuardianMessage::Exited(ending));
         }
         self.phase = CommandPhase::Leftovers(leader);
-        self.leftovers.on_end(now.boot, ending);
-        let Some(plan) = &self.plan else { return };
-        let by_itself = matches!(ending, Some(ProcessExit::Code(_))) && !plan.is_stopping() && !plan.has_expired(now);
-        if by_itself && self.kind == (CommandKind::Standalone { may_leave_processes: true }) {
-            self.send_message(&GuardianMessage::Gone);
-            reap(leader);
-            self.phase = CommandPhase::Over;
-        }
+        self.leftovers.on_end(clock::now().boot, ending);
     }
 
     const fn has_leftovers(&self) -> bool {

@@ -50,7 +50,6 @@ pub use self::config::{KillMode, LAST_SIGTERM_LEAD, Restart, SHELL, WorkConfig};
 pub use self::guardian::{GuardianError, guard};
 pub use self::input::RepeatableInput;
 pub use self::orphans::OrphanReaper;
-pub use self::run::Leftovers;
 pub use self::service::CommandHealth;
 pub use self::standalone::StandaloneCommand;
 pub use self::supervisor::{CommandAdapter, Supervised, supervise};

@@ -47,7 +47,7 @@ pub(super) enum RunEvent {
     Started(Pid),
     /// A person must know this.
     Left(LeftoverReport),
-    /// None of its processes are left, or those that are left may stay.
+    /// None of its processes are left.
     Ended(RunEnd),
 }
 
@@ -77,18 +77,7 @@ pub(super) enum RunKind<'a> {
     Standalone {
         /// Its standard input. This cannot be descriptor 0, where the guardian has its socket.
         input: BorrowedFd<'a>,
-        leftovers: Leftovers<'a>,
-    },
-}
-
-/// What happens to the other processes of a standalone command that exits by itself.
-#[derive(Clone, Copy, Debug)]
-pub enum Leftovers<'a> {
-    /// As under cron.
-    MayStay,
-    /// They would act without the lock.
-    AreStopped {
-        /// The guardian keeps this file open until they have ended.
+        /// The guardian keeps this file open until all processes of the command have ended.
         sign_of_life: Option<BorrowedFd<'a>>,
     },
 }
@@ -151,14 +140,10 @@ impl Run {
                     pass_descriptor(&mut guardian, lock.as_raw_fd());
                 }
             }
-            RunKind::Standalone { input, leftovers } => {
+            RunKind::Standalone { input, sign_of_life } => {
                 pass_descriptor(guardian.arg("--standalone"), input.as_raw_fd());
-                match leftovers {
-                    Leftovers::MayStay => _ = guardian.arg("--may-leave-processes"),
-                    Leftovers::AreStopped { sign_of_life: Some(file) } => {
-                        pass_descriptor(&mut guardian, file.as_raw_fd());
-                    }
-                    Leftovers::AreStopped { sign_of_life: None } => {}
+                if let Some(file) = sign_of_life {
+                    pass_descriptor(&mut guardian, file.as_raw_fd());
                 }
             }
         }

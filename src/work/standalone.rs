@@ -3,14 +3,14 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::fd::AsFd as _;
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::time::Duration;
 
 use bellwether_core::command::{CommandEnd, StopTimes};
 use signal_hook::consts::SIGTERM;
 
 use super::protocol::Deadline;
-use super::run::{Leftovers, Run, RunEvent, RunKind};
+use super::run::{Run, RunEvent, RunKind};
 use super::sequence::RunEnd;
 use crate::clock;
 
@@ -31,11 +31,11 @@ impl StandaloneCommand {
     pub fn start(
         command: &[OsString],
         environment: &[(&'static str, String)],
-        leftovers: Leftovers<'_>,
+        sign_of_life: Option<BorrowedFd<'_>>,
         &StopTimes { until, stop_time }: &StopTimes,
     ) -> io::Result<Self> {
         let input = io::stdin().as_fd().try_clone_to_owned()?;
-        let kind = RunKind::Standalone { input: input.as_fd(), leftovers };
+        let kind = RunKind::Standalone { input: input.as_fd(), sign_of_life };
         let run = Run::start(command, environment, kind, Deadline::counting_jumps(&until, stop_time))?;
         Ok(Self { run, stop_time })
     }
@@ -62,8 +62,7 @@ impl StandaloneCommand {
         self.run.stop_with_grace(clock::now().boot.after(grace));
     }
 
-    /// Completes when none of its processes are left, or when it has exited by itself and they may stay. `say` gets what a
-    /// person must know meanwhile. Cancel-safe.
+    /// Completes when none of its processes are left. `say` gets what a person must know meanwhile. Cancel-safe.
     pub async fn ended(&mut self, say: impl Fn(&str)) -> CommandEnd {
         loop {
             match self.run.next().await {

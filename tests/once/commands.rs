@@ -88,13 +88,18 @@ fn on_a_terminal_the_command_reads_what_is_typed_and_ctrl_c_ends_it() -> Result<
 }
 
 #[test]
-fn daemons_outlive_a_command_that_exits_by_itself() -> Result<()> {
-    for code in [0, 7] {
-        let fixture = OnceFixture::new()?;
-        let script = format!(r#"{DAEMONS} until [ $(wc -l <"$BOOK") = 2 ]; do sleep 0.01; done; exit {code}"#);
-        ensure!(begin(job(&fixture, "restart", &script))?.wait_exit()?.code() == Some(code));
-        ensure!(wait_for_pids(&fixture, 2)?.into_iter().all(is_alive), "a daemon is dead after exit code {code}");
-    }
+fn the_next_run_does_not_start_beside_the_daemons_of_a_command_that_has_exited() -> Result<()> {
+    let fixture = OnceFixture::new()?;
+    let mut first = begin(job(&fixture, "report", &format!("{DAEMONS} exit 0")))?;
+    wait_for_pids(&fixture, 2)?;
+    let look = r#"for pid in $(cat "$BOOK"); do kill -0 $pid 2>/dev/null && echo overlap; done; echo ran"#;
+    let again = || fixture.crontab("b", &["report", "--every", "24h", "--again"], look);
+    wait_for("the next run", || {
+        let (_, output, _) = finish(again())?;
+        ensure!(!output.contains("overlap"));
+        Ok(output.contains("ran"))
+    })?;
+    ensure!(first.wait_exit()?.success());
     Ok(())
 }
 

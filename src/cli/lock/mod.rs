@@ -20,7 +20,7 @@ use crate::input::{ConfigFault, printable};
 use crate::locks::{CommandNotice, CommandReply, CommandResult, Grant, LockCommand, RequestKind};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{LockConfig, NamedLockFlags};
-use crate::work::{CommandAdapter, Leftovers, StandaloneCommand, supervise};
+use crate::work::{CommandAdapter, StandaloneCommand, supervise};
 
 /// The usage line, with what every start needs.
 pub const USAGE: &str = "bellwether lock <NAME> [OPTIONS] -- <COMMAND> [ARGUMENTS]…";
@@ -99,8 +99,7 @@ impl CommandAdapter<LockCommand> for LockAdapter<'_> {
             ("BELLWETHER_EPOCH", grant.term.epoch.to_string()),
             ("BELLWETHER_INDEX", grant.index.to_string()),
         ];
-        let leftovers = Leftovers::AreStopped { sign_of_life: self.asker.sign_of_life() };
-        StandaloneCommand::start(&self.config.command, &variables, leftovers, times)
+        StandaloneCommand::start(&self.config.command, &variables, self.asker.sign_of_life(), times)
     }
 
     fn ended(&self, end: CommandEnd) -> CommandEnd {

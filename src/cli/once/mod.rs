@@ -26,7 +26,7 @@ use crate::once::{
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{JobTimes, OnceConfig, OnceFlags, OnceRun, OnceTask};
 use crate::time::WallTime;
-use crate::work::{CommandAdapter, Leftovers, RepeatableInput, StandaloneCommand, supervise};
+use crate::work::{CommandAdapter, RepeatableInput, StandaloneCommand, supervise};
 
 /// The usage line, with what every start needs.
 pub const USAGE: &str = "bellwether once <JOB> --schedule <SCHEDULE> [OPTIONS] -- <COMMAND> [ARGUMENTS]…";
@@ -41,6 +41,9 @@ crash), the first invocation that notices reports the problem and exits with 75.
 With --retry-failed, an invocation repeats a run that has failed. If the job is still running elsewhere, the \
 invocation waits for the result, and exits with 0 only once the job has succeeded. After a lost run it exits with 75, \
 unless --take-over repeats that run.
+
+A run lasts until all of the command's processes have exited. Background processes that outlive the command are \
+stopped after 5s.
 
 The command inherits standard input. It gets the environment variables BELLWETHER_JOB (the job's name), \
 BELLWETHER_RUN (the ID of this run), BELLWETHER_SLOT (the scheduled time) and BELLWETHER_START (1, or 2 if \
@@ -166,7 +169,7 @@ impl CommandAdapter<Runner> for JobAdapter<'_> {
             ("BELLWETHER_SLOT", granted.slot.clone()),
             ("BELLWETHER_START", granted.starts.to_string()),
         ];
-        StandaloneCommand::start(&self.run.command, &variables, Leftovers::MayStay, times)
+        StandaloneCommand::start(&self.run.command, &variables, None, times)
     }
 
     fn ended(&self, end: CommandEnd) -> CommandOutcome {
