@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use bellwether::signals::ONE_STOP_WITHIN;
 use nix::sys::signal::Signal::{self, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGSTOP, SIGTERM, SIGUSR1};
 use nix::unistd::{Pid, geteuid};
-use support::process::Process;
+use support::process::{Process, write_program};
 use support::{Moment, wait_for, wait_until};
 
 use crate::fixture::{is_there, send};
@@ -101,18 +101,39 @@ fn the_end_of_a_pipe_finishes_its_work() -> Result<()> {
         let scene = Scene::new(command)?;
         let mut process = scene.start(":", "bash -c 'echo data | tee >(sleep 1; cat >book) >/dev/null'")?;
         scene.expect_end(&mut process, Code(0))?;
-        // As under cron, nothing waits for what a job leaves behind.
-        if command == ONCE {
-            scene.wait_for_book(&["data"])?;
-        }
         ensure!(scene.book() == ["data"] && !scene.read("said").contains("behind"), "{}", scene.read("said"));
         Ok(())
     })
 }
 
 #[test]
+fn the_pipe_in_the_manual_outlives_a_stop_and_keeps_the_exit_code() -> Result<()> {
+    let (_, rest) = include_str!("../../docs/exec.md").split_once("```sh name=pipe\n").context("no example")?;
+    let (advice, _) = rest.split_once("```").context("no end of the example")?;
+    let worker = "#!/bin/sh\ntrap 'sleep 0.3; echo finished; exit 3' INT QUIT TERM HUP USR1
+        touch started; while :; do sleep 0.05; done";
+    let commands = [(LOCK, ""), (ONCE, ""), (EXEC, "group"), (EXEC, "mixed")];
+    each(commands.into_iter().flat_map(|it| [(it, "dash"), (it, "bash")]), |((command, mode), shell)| {
+        for signal in [SIGTERM, SIGINT, SIGQUIT, SIGHUP, SIGUSR1] {
+            let scene = Scene::new(command)?;
+            write_program(&scene.path("worker"), worker)?;
+            fs::write(scene.path("advice"), advice)?;
+            let caller = format!("export PATH=$PATH:. BELLWETHER_DRAIN_TIMEOUT=5m BELLWETHER_KILL_MODE={mode}");
+            let mut process = scene.start(&caller, &format!("exec {shell} advice >/dev/null"))?;
+            wait_for("the worker", || Ok(scene.path("started").exists()))?;
+            process.signal(signal)?;
+            let is_planned = command == EXEC && [SIGTERM, SIGINT, SIGQUIT].contains(&signal);
+            let end = End::from(process.wait_exit()?);
+            let (log, expected) = (scene.read("log"), Code(if is_planned { 0 } else { 3 }));
+            ensure!(log == "finished\n" && end == expected, "{signal}: {end:?}, with the log {log:?}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn a_daemon_is_stopped_and_named_without_its_arguments() -> Result<()> {
-    let by_itself = [LOCK, EXEC].map(|command| (command, "exit 3", None, Code(3)));
+    let by_itself = [LOCK, ONCE, EXEC].map(|command| (command, "exit 3", None, Code(3)));
     // Dash loses a SIGINT that comes while it starts a program, so the script starts no second one.
     let by_ctrl_c = [LOCK, ONCE].map(|command| (command, "wait", Some(SIGINT), DiesOf(SIGINT as i32)));
     each(by_itself.into_iter().chain(by_ctrl_c), |(command, then, signal, end)| {
