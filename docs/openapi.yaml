@@ -762,8 +762,9 @@ paths:
       description: >-
         The scheduler on every replica sends this request when the job is due, no matter which replica leads. One request gets 200, and
         that replica runs the job. After a 503 or a lost response, repeat the request with the same `run`, which is safe because a
-        repetition gets the same decision. With `ttl`, each repetition also renews the run. The request must come from loopback or the
-        unix socket, as for `/resign`.
+        repetition gets the same decision. With `ttl`, each repetition also renews the run. If the sidecar has taken a run with `ttl` but
+        has sent no 200 for it, the next request for that scheduled time gets the run, unless a request with the first `run` still waits.
+        The request must come from loopback or the unix socket, as for `/resign`.
       parameters:
         - &job
           name: job

@@ -226,6 +226,10 @@ pub enum Protection {
     NoLostWrites,
     /// A process that has noticed a failover begins a run at once.
     NoFailoverWait,
+    /// A run that a sidecar has taken but never granted stays used up.
+    NoUngrantedRuns,
+    /// The next start also takes the place of one that was granted its run.
+    GrantedRunIsFree,
 
     /// A named lock is taken from a session that has expired, but was not ended.
     NoSessionEnd,

@@ -95,6 +95,27 @@ pub struct StartAnswer {
     pub warning: Option<String>,
 }
 
+/// A client that waits for an answer. If it is dropped without one, the next start can get a run that was taken for it.
+#[derive(Debug)]
+pub struct Asker<'a> {
+    jobs: &'a Jobs,
+    job: &'a JobName,
+    run: RunId,
+}
+
+impl Asker<'_> {
+    /// The client gets this answer.
+    pub fn gets(self, answer: &StartAnswer) {
+        self.jobs.memory().note_told(self.job, answer.answer);
+    }
+}
+
+impl Drop for Asker<'_> {
+    fn drop(&mut self) {
+        self.jobs.memory().client_left(self.job, self.run);
+    }
+}
+
 impl Jobs {
     /// Connects to nothing before the first request.
     #[must_use]
@@ -112,6 +133,13 @@ impl Jobs {
     #[must_use]
     pub fn without_sidecar(store: &dyn Store, me: &Identity) -> Self {
         Self { claim: WritePurpose::ClaimOutsideElection, ..Self::of_sidecar(store, me) }
+    }
+
+    /// Each client of [`Self::ask`] needs one from before its request until it has the answer.
+    #[must_use]
+    pub fn asker<'a>(&'a self, job: &'a JobName, run: RunId) -> Asker<'a> {
+        self.memory().client_waits(job, run);
+        Asker { jobs: self, job, run }
     }
 
     /// Decides whether a start may begin. While a command runs, such requests renew its run. `obstacle`: why no run may

@@ -13,6 +13,7 @@ mod questions;
 mod retries;
 mod schedules;
 mod settings;
+mod slow_commits;
 mod stores;
 mod updates;
 mod zones;

@@ -136,7 +136,7 @@ impl History {
             record: Some(record),
             unchanged_for: now.since(look.since),
             renewed: look.renewed,
-            changed_while_watched: false,
+            ..ObservedJob::default()
         }
     }
 

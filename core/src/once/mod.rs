@@ -13,6 +13,7 @@ mod request;
 pub mod rules;
 mod runner;
 mod trouble;
+mod ungranted;
 
 pub use history::{History, JOBS_MAX};
 pub use job::{CommandHash, JobInterval, JobName, KeepAlive, Neighbours, RunId, SAME_TIME_WITHIN, StartRequest};

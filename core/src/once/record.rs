@@ -99,6 +99,12 @@ impl JobRecord {
         Self { starts: self.starts + 1, ..Self::begin(me, ask, self.slot, Some(self), now) }
     }
 
+    /// The same start of the command, for another client. That one also tells what the first has not told.
+    pub(super) fn inherited(&self, me: &Identity, ask: &StartRequest, now: WallTime) -> Self {
+        let report = self.report_to(self.run).map(|report| Report { to: ask.run, ..report.clone() });
+        Self { starts: self.starts, report, ..Self::begin(me, ask, self.slot, Some(self), now) }
+    }
+
     /// What is known to be wrong with the run.
     #[must_use]
     pub fn trouble(&self) -> Option<Trouble> {

@@ -7,6 +7,7 @@ use super::job::{JobName, RunId, StartRequest};
 use super::record::JobRecord;
 use super::rules::{self, Ending, ObservedJob, RefusalReason, StartVerdict, UnknownStartReason};
 use super::trouble::Report;
+use super::ungranted::Ungranted;
 use crate::ids::Identity;
 use crate::records::{Lookup, Stored, Unchanged, Version};
 use crate::time::ClockReading;
@@ -21,13 +22,14 @@ pub struct JobMemory {
     me: Identity,
     history: History,
     failovers: Failovers,
+    ungranted: Ungranted,
 }
 
 impl JobMemory {
     /// The memory of a process that has just started.
     #[must_use]
     pub fn new(me: Identity) -> Self {
-        Self { me, history: History::default(), failovers: Failovers::default() }
+        Self { me, history: History::default(), failovers: Failovers::default(), ungranted: Ungranted::default() }
     }
 
     /// The name of this replica in the records.
@@ -45,6 +47,23 @@ impl JobMemory {
     /// The job's record is being removed on purpose, so its last write must not count as lost.
     pub fn forget(&mut self, job: &JobName) {
         self.failovers.forget(job);
+    }
+
+    /// A client of this start waits for an answer, until [`Self::client_left`]. No other start takes its place meanwhile.
+    pub fn client_waits(&mut self, job: &JobName, run: RunId) {
+        self.ungranted.client_waits(job, run);
+    }
+
+    /// That client has its answer, or will not get it.
+    pub fn client_left(&mut self, job: &JobName, run: RunId) {
+        self.ungranted.client_left(job, run);
+    }
+
+    /// A client gets this decision. Call this before it leaves, or the run could be granted to another start too.
+    pub fn note_told(&mut self, job: &JobName, decision: StartDecision) {
+        if decision == StartDecision::Yours {
+            self.ungranted.note_grant(job);
+        }
     }
 
     /// A call about this job is overdue. That counts as an outage, also if its response still comes.
@@ -191,7 +210,7 @@ impl JobRequest {
         let seen = ObservedJob { record: read.as_ref(), ..ObservedJob::default() };
         let StartVerdict::Continue(record) = rules::ask(&memory.me, ask, seen, now.wall) else { return JobStep::Read };
         let write = JobWrite { unchanged: last.unchanged(), record, begins_run: false };
-        self.write(Box::new(Plan { write, decision: StartDecision::Yours, read }))
+        self.write(memory, Box::new(Plan { write, decision: StartDecision::Yours, read }))
     }
 
     /// The answer to [`JobStep::Read`].
@@ -209,6 +228,7 @@ impl JobRequest {
                 let mut seen =
                     read.as_ref().map(|it| memory.history.observe(&self.job, it, now.boot)).unwrap_or_default();
                 seen.changed_while_watched = ask.retry_failed && memory.history.watch(&self.job, ask.run);
+                seen.is_ungranted = read.as_ref().is_some_and(|it| memory.ungranted.is_free_for(&self.job, it, ask));
                 match rules::ask(&memory.me, ask, seen, now.wall) {
                     StartVerdict::Begin(_) if !may_begin => return self.stop(memory, JobObstacle::MayNotBegin),
                     StartVerdict::Begin(record) => (StartDecision::Yours, record, true),
@@ -229,7 +249,7 @@ impl JobRequest {
         }
         let plan = Box::new(Plan { write: JobWrite { unchanged, record, begins_run }, decision, read });
         if plan.read.is_some() {
-            return self.write(plan);
+            return self.write(memory, plan);
         }
         self.state = State::Counting(plan);
         JobStep::Count
@@ -238,7 +258,7 @@ impl JobRequest {
     /// The answer to [`JobStep::Count`].
     pub fn on_count(&mut self, memory: &mut JobMemory, jobs: usize) -> JobStep {
         let State::Counting(plan) = self.take_state() else { unreachable!("only a count is answered with a number") };
-        if jobs < JOBS_MAX { self.write(plan) } else { self.stop(memory, JobObstacle::TooManyJobs) }
+        if jobs < JOBS_MAX { self.write(memory, plan) } else { self.stop(memory, JobObstacle::TooManyJobs) }
     }
 
     /// The answer to [`JobStep::Write`]. `None`: its condition did not hold.
@@ -275,7 +295,14 @@ impl JobRequest {
         std::mem::replace(&mut self.state, State::Reading)
     }
 
-    fn write(&mut self, plan: Box<Plan>) -> JobStep {
+    fn write(&mut self, memory: &mut JobMemory, plan: Box<Plan>) -> JobStep {
+        let (taken_by, begins) = match &self.task {
+            JobTask::Start { ask, .. } => (&ask.taken_by, plan.write.begins_run.then_some(ask)),
+            JobTask::End { taken_by, .. } => (taken_by, None),
+        };
+        if taken_by.is_none() {
+            memory.ungranted.note_write(&self.job, plan.read.as_ref(), &plan.write.record, begins);
+        }
         let step = JobStep::Write(Box::new(plan.write.clone()));
         self.state = State::Writing(plan);
         step

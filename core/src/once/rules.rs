@@ -25,6 +25,8 @@ pub struct ObservedJob<'a> {
     pub renewed: bool,
     /// Whether the run has changed since this start first read it. Only known with `retry_failed`.
     pub changed_while_watched: bool,
+    /// Whether this process took the run for a start that has never learnt of it, and this start may take its place.
+    pub is_ungranted: bool,
 }
 
 /// The answer to a request.
@@ -150,6 +152,7 @@ impl Question<'_> {
             Ordering::Less => StartVerdict::NotYours(RefusalReason::Passed),
             // The command of this start still runs, so it must not get a second run.
             Ordering::Equal if ask.taken_by.is_some() => StartVerdict::NotYours(RefusalReason::Taken),
+            Ordering::Equal if self.seen.is_ungranted => StartVerdict::Begin(last.inherited(self.me, ask, self.now)),
             Ordering::Equal if ask.again => self.again(),
             Ordering::Equal => self.same_time(),
         }

@@ -79,13 +79,17 @@ impl JobClient {
                 }
                 self.ask_sidecar(address, wanted, question).await
             }
-            JobBackend::Store(jobs) => match jobs.ask(&self.job, question, None, None).await {
-                Ok(job_answer) => {
-                    let is_known = !matches!(job_answer.answer, StartDecision::Unknown(_));
-                    reply(question, is_known, AnswerJson::of(&self.job, &job_answer))
+            JobBackend::Store(jobs) => {
+                let asker = jobs.asker(&self.job, question.run);
+                match jobs.ask(&self.job, question, None, None).await {
+                    Ok(job_answer) => {
+                        asker.gets(&job_answer);
+                        let is_known = !matches!(job_answer.answer, StartDecision::Unknown(_));
+                        reply(question, is_known, AnswerJson::of(&self.job, &job_answer))
+                    }
+                    Err(error) => failed(error.into()),
                 }
-                Err(error) => failed(error.into()),
-            },
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bellwether_core::ids::{Identity, Revision, Server};
 use bellwether_core::once::{
     Ending, JOBS_MAX, JobInterval, JobMemory, JobName, JobObstacle, JobRecord, JobRequest, JobStep, JobTask, KeepAlive,
-    RunId, StartRequest, TRIES_MAX, Trouble,
+    RunId, StartDecision, StartRequest, TRIES_MAX, Trouble,
 };
 use bellwether_core::records::{Lookup, Stored, Version};
 use bellwether_core::time::{ClockReading, Instant, WallTime};
@@ -22,16 +22,24 @@ fn process() -> JobMemory {
     JobMemory::new(Identity::new("host-1"))
 }
 
+fn job() -> JobName {
+    JobName::parse("nightly").expect("the name is valid")
+}
+
 fn request(task: JobTask) -> JobRequest {
-    JobRequest::new(JobName::parse("nightly").expect("the name is valid"), task)
+    JobRequest::new(job(), task)
 }
 
 /// A start with `--take-over`.
 fn start(run: u128) -> JobRequest {
+    start_with(run, |ask| ask)
+}
+
+fn start_with(run: u128, change: fn(StartRequest) -> StartRequest) -> JobRequest {
     let every = JobInterval::new(Duration::from_hours(24)).expect("a day is a valid interval");
     let keep_alive = KeepAlive::new(Duration::from_secs(TTL_SECONDS.into()), true).ok();
     let ask = StartRequest { keep_alive, ..StartRequest::every(RunId::random(run), every) };
-    request(JobTask::Start { ask, may_begin: true })
+    request(JobTask::Start { ask: change(ask), may_begin: true })
 }
 
 fn end(run: u128, ending: Ending) -> JobRequest {
@@ -98,6 +106,47 @@ fn a_report_whose_write_got_no_answer_is_told_once_although_the_next_run_has_rep
             other => panic!("expected an answer, got {other:?}"),
         };
         assert_eq!((ask_again(), ask_again()), (told, vec![]));
+    }
+}
+
+fn begins(step: &JobStep) -> bool {
+    matches!(step, JobStep::Write(write) if write.begins_run)
+}
+
+#[test]
+fn a_run_goes_to_the_next_start_only_if_its_own_start_cannot_have_learnt_of_it() {
+    let (failed, day) = (written(end(1, Ending::Exited(3)).on_read(&mut process(), running(), at(5))), 86_400);
+    let mut memory = process();
+    let taken = written(start(2).on_read(&mut memory, failed, at(day)));
+    let taken = written(start(2).on_read(&mut memory, taken, at(day + 1)));
+    let next = |memory: &mut JobMemory, found: &Lookup<JobRecord>| start(3).on_read(memory, found.clone(), at(day + 3));
+
+    memory.client_waits(&job(), RunId::random(2));
+    assert!(!begins(&next(&mut memory, &taken)), "the answer may be on its way");
+    memory.client_left(&job(), RunId::random(2));
+    let by_twin = written(start(2).on_read(&mut process(), taken.clone(), at(day + 2)));
+    assert!(!begins(&next(&mut memory, &by_twin)), "a process with the same identity may have granted it");
+
+    let inherited = written(next(&mut memory, &taken)).stored.expect("it is written").content;
+    let trouble = inherited.report_to(RunId::random(3)).and_then(|report| report.trouble);
+    assert_eq!((inherited.run, inherited.starts, trouble), (RunId::random(3), 1, Some(Trouble::Failed(3))));
+    memory.note_told(&job(), StartDecision::Yours);
+    assert!(!begins(&next(&mut memory, &taken)));
+}
+
+#[test]
+fn a_repeat_that_was_never_granted_goes_only_to_a_start_that_asks_for_one() {
+    let repeats: [(Ending, fn(StartRequest) -> StartRequest); 3] = [
+        (Ending::Exited(0), |ask| StartRequest { again: true, ..ask }),
+        (Ending::Exited(3), |ask| StartRequest { retry_failed: true, ..ask }),
+        (Ending::Stopped, |ask| ask),
+    ];
+    for (ending, repeat) in repeats {
+        let (mut memory, ended) = (process(), written(end(1, ending).on_read(&mut process(), running(), at(5))));
+        let taken = written(start_with(2, repeat).on_read(&mut memory, ended, at(6)));
+        let mut plain = start_with(3, |ask| StartRequest { keep_alive: None, ..ask });
+        assert!(!begins(&plain.on_read(&mut memory, taken.clone(), at(7))), "{ending:?}");
+        assert!(begins(&start_with(4, repeat).on_read(&mut memory, taken, at(8))), "{ending:?}");
     }
 }
 

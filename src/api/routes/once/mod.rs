@@ -66,6 +66,7 @@ pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
     let _open = obstacle.is_none().then(|| shared.running_jobs().open_request());
     let start = shared.job_requests.start(&job, ask.run);
     let _waiting = obstacle.is_none().then(|| start.clients.join());
+    let asker = shared.jobs.asker(&job, ask.run);
     let calls = {
         let (jobs, job, ask, start) = (Arc::clone(&shared.jobs), job.clone(), ask.clone(), Arc::clone(&start));
         async move { jobs.ask(&job, &ask, obstacle.as_deref(), Some(&start.clients)).await }
@@ -78,13 +79,14 @@ pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
             tracing::warn!(
                 %job,
                 %error,
-                "the store has not confirmed a run in time; it is lost unless its client gets a later response"
+                "the store has not confirmed a run in time; it is lost unless this start or the next one gets it from this sidecar"
             );
             not_known(&job, &format!("{error}{CLAIM_IS_SENT}"))
         } else {
             not_known(&job, &error)
         }
     })?;
+    asker.gets(&job_answer);
     shared.metrics.observe_job(&job, &job_answer.record, job_answer.record.trouble());
     match ask.keep_alive.filter(|_| job_answer.answer == StartDecision::Yours) {
         Some(keep_alive) => shared.running_jobs().keep(&job, ask.run, shared.now().boot.after(keep_alive.ttl())),

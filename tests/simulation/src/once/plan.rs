@@ -21,6 +21,8 @@ const CLOCK_ERROR_MAX: Duration = Duration::from_secs(3);
 const RETRIES_MAX: u8 = 3;
 /// Failovers in one plan at most. With one for each scheduled time, some follow each other within a TTL.
 const FAILOVERS_MAX: usize = TIMES;
+/// Scheduled times with slow writes in one plan at most. Most times must be left for the other faults.
+const SLOW_TIMES_MAX: usize = 3;
 /// How many writes a failover loses at most: enough for a whole short run and the end of the one before.
 const LOST_WRITES_MAX: usize = 4;
 
@@ -28,10 +30,14 @@ const LOST_WRITES_MAX: usize = 4;
 pub(super) enum JobFault {
     /// The process of the run is killed, or the whole machine dies. The guardian ends the command.
     Kill,
+    /// The same, but the machine's sidecar lives on.
+    KillStarts,
     /// The whole machine stands still. If the hypervisor stops it, its boot clock does too.
     Freeze { lasts: Duration, stops_the_clock: bool },
     /// Nothing that the machine sends arrives.
     Cut { lasts: Duration },
+    /// Each write takes longer than a start waits for its answer. Reads are quick.
+    SlowWrites { lasts: Duration },
     /// The store answers no machine.
     Outage { lasts: Duration },
     /// The same, and then a server on the next timeline answers. It lacks the last `lost` writes.
@@ -43,6 +49,8 @@ impl JobFault {
     pub(super) const fn kind(self) -> &'static str {
         match self {
             Self::Kill => "process killed",
+            Self::KillStarts => "process killed beside its sidecar",
+            Self::SlowWrites { .. } => "slow writes",
             Self::Freeze { stops_the_clock: false, .. } => "machine stopped",
             Self::Freeze { stops_the_clock: true, .. } => "guest stopped with its clock",
             Self::Cut { .. } => "machine cut off",
@@ -105,13 +113,39 @@ impl JobPlan {
             Some(schedule) => schedule.true_times().map(nanos).take(TIMES + 1).collect(),
             None => (1..).take(TIMES + 1).map(|number| nanos(every) * number).collect(),
         };
-        Self::draw(seed, &mut random, schedule, every, times, 200)
+        let mut plan = Self::draw(seed, &mut random, schedule, every, times, 200);
+        plan.has_sidecars = random.coin();
+        for _ in 0..random.below(SLOW_TIMES_MAX + 1) {
+            plan.add_slow_writes(&mut random);
+        }
+        plan
+    }
+
+    /// They begin before a scheduled time. Its starts give up or are killed, and further ones follow.
+    fn add_slow_writes(&mut self, random: &mut SeededRandom) {
+        let (time, lasts) = (random.below(TIMES), random.between(CLOCK_ERROR_MAX, self.lease_ttl * 6));
+        let at = self.times[time] - nanos(CLOCK_ERROR_MAX);
+        self.faults.push(PlannedJobFault { at, machine: 0, fault: JobFault::SlowWrites { lasts } });
+        for machine in 0..MACHINES {
+            if random.coin() {
+                let at = at + random.nanos(Duration::ZERO, lasts);
+                self.faults.push(PlannedJobFault { at, machine, fault: JobFault::KillStarts });
+            }
+            let at = at + random.nanos(lasts / 2, lasts * 2);
+            self.starts.extend(self.time_at(at).map(|time| PlannedStart {
+                at,
+                machine,
+                time,
+                again: false,
+                retries: 0,
+            }));
+        }
     }
 
     /// The short plan of this seed on PostgreSQL, with failovers that lose writes.
     pub(super) fn failovers(seed: u64) -> Self {
         let mut random = SeededRandom::of(seed, "once failovers");
-        let mut plan = Self { has_sidecars: random.coin(), ..Self::short(seed) };
+        let mut plan = Self::short(seed);
         for _ in 0..=random.below(FAILOVERS_MAX) {
             plan.add_failover(&mut random);
         }
@@ -140,13 +174,18 @@ impl JobPlan {
         }
     }
 
-    /// The start that follows one that has failed or was killed, on any machine. `None`: the scheduler gives up, or the
-    /// clocks would not agree which scheduled time it is for.
+    /// The start that follows one that has failed or was killed, on any machine. `None`: the scheduler gives up.
     pub(super) fn retry(&self, failed: PlannedStart, now: u64, random: &mut SeededRandom) -> Option<PlannedStart> {
         if !self.retry_failed || failed.again || failed.retries == RETRIES_MAX {
             return None;
         }
         let at = now + random.nanos(Duration::from_millis(100), Duration::from_secs(10));
+        let (time, retries) = (self.time_at(at)?, failed.retries + 1);
+        Some(PlannedStart { at, machine: random.below(MACHINES), time, retries, ..failed })
+    }
+
+    /// The scheduled time of a late start. `None`: the clocks would not agree on it.
+    fn time_at(&self, at: u64) -> Option<usize> {
         let time = self.times.partition_point(|due| due + nanos(CLOCK_ERROR_MAX) <= at).checked_sub(1)?;
         let (due, next) = (self.times[time], *self.times.get(time + 1)?);
         let ends = if self.schedule.is_some() {
@@ -154,13 +193,7 @@ impl JobPlan {
         } else {
             due.midpoint(next) - nanos(CLOCK_ERROR_MAX * 3)
         };
-        (at < ends).then(|| PlannedStart {
-            at,
-            machine: random.below(MACHINES),
-            time,
-            retries: failed.retries + 1,
-            ..failed
-        })
+        (at < ends).then_some(time)
     }
 
     /// A year of one crontab. A time service keeps the clocks from drifting.

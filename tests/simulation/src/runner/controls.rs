@@ -186,6 +186,8 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Postgres, Core(Protection::NoRunReport), Storm, 0..400).of(Once),
     trial(Postgres, Core(Protection::NoSchedule), Storm, 0..400).of(Once),
     trial(Postgres, Core(Protection::NoRetryWatch), Storm, 0..400).of(Once),
+    trial(Postgres, Core(Protection::NoUngrantedRuns), Storm, 0..400).of(Once),
+    trial(Postgres, Core(Protection::GrantedRunIsFree), Storm, 0..400).of(Once),
     trial(Postgres, Core(Protection::NoLostWrites), Failovers, 0..200).of(Once),
     trial(Postgres, Core(Protection::NoFailoverWait), Failovers, 0..200).of(Once),
     trial(Lease, Core(Protection::NoSessionEnd), Storm, 31..2000).of(Locks),

@@ -160,7 +160,9 @@ impl JobJudge {
         } else {
             let takes_over = new.starts > lost.starts && !matches!(lost.state, RunState::Ended { .. });
             let retries = self.retry_failed && matches!(lost.trouble(), Some(Trouble::Failed(_)));
-            write.begins_run && (time > lost_time || time == lost_time && (again || takes_over || retries))
+            write.begins_run
+                && (time > lost_time
+                    || time == lost_time && (again || takes_over || retries || self.inherits(lost, new)))
         };
         if !follows {
             let what = format!("process {process}: start {} of time {time}, {:?}", new.starts, new.state);

@@ -2,9 +2,10 @@
 
 pub(super) mod lost_writes;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_core::once::{JobRecord, RefusalReason, Report, RunState, Trouble};
+use bellwether_core::once::{JobRecord, RefusalReason, Report, RunId, RunState, Trouble};
 use bellwether_core::time::WallTime;
 
 use self::lost_writes::LostWrites;
@@ -44,6 +45,8 @@ pub(super) struct JobJudge {
     take_over_time: Option<Duration>,
     slots: Vec<WallTime>,
     times: Vec<ScheduledTime>,
+    /// The starts that were told that they have the run.
+    pub(super) granted: BTreeSet<RunId>,
     /// The runs whose command runs now.
     running: Vec<usize>,
     /// The runs whose last renewal the store has forgotten.
@@ -66,6 +69,7 @@ impl JobJudge {
             take_over_time: (plan.loses_one_in >= 20).then_some(plan.lease_ttl * 5),
             slots: plan.times.iter().copied().map(true_wall).collect(),
             times: vec![ScheduledTime::default(); plan.times.len() - 1],
+            granted: BTreeSet::new(),
             running: Vec::new(),
             forgotten_runs: Vec::new(),
             first_on_record: 0,
@@ -104,6 +108,19 @@ impl JobJudge {
             (1, true) => it.repeated += 1,
             (1, false) => it.retried += u64::from(self.retry_failed),
             _ => it.taken_over += 1,
+        }
+    }
+
+    /// Whether `new` only takes the place of a start on the same machine that has never learnt of its run.
+    pub(super) fn inherits(&self, last: &JobRecord, new: &JobRecord) -> bool {
+        (&last.by, last.starts) == (&new.by, new.starts) && !self.granted.contains(&last.run)
+    }
+
+    /// A sidecar refuses a start because of a run that it took for an earlier one, which has ended without learning of it.
+    pub(super) fn refused_for_ungranted_run(&mut self, time: usize) {
+        let ScheduledTime { starts, repeated, retried, taken_over, .. } = self.times[time];
+        if starts + repeated + retried + taken_over == 0 {
+            self.fail("a_run_that_was_never_granted_goes_to_the_next_start", format!("time {time}"));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{JobWorld, JobWorldEvent};
+use super::{JobWorld, JobWorldEvent, SLOW_WRITE_TIME};
 use crate::clock::nanos;
 use crate::once::plan::JobFault;
 use crate::once::timetable::true_wall;
@@ -14,20 +14,22 @@ impl JobWorld {
         self.note(format_args!("fault {fault}: {:?}, machine {machine}", planned.fault));
         self.judge.tally.count_fault(planned.fault.kind());
         let lasts = match planned.fault {
-            JobFault::Kill => Duration::ZERO,
+            JobFault::Kill | JobFault::KillStarts => Duration::ZERO,
+            JobFault::SlowWrites { lasts } => lasts + SLOW_WRITE_TIME,
             JobFault::Freeze { lasts, .. } | JobFault::Cut { lasts } | JobFault::Outage { lasts } => lasts,
             // No run begins for one TTL after it.
             JobFault::Failover { lasts, .. } => lasts + self.plan.lease_ttl,
         };
         self.calm_since = self.calm_since.max(now + nanos(lasts));
         match planned.fault {
-            JobFault::Kill => {
-                self.sidecars[machine] = None;
+            JobFault::Kill | JobFault::KillStarts => {
+                self.sidecars[machine].take_if(|_| matches!(planned.fault, JobFault::Kill));
                 let of_the_machine: Vec<usize> = (0..self.runs.len())
                     .filter(|run| self.runs[*run].machine == machine && self.runs[*run].is_alive)
                     .collect();
                 for run in of_the_machine {
                     self.runs[run].is_alive = false;
+                    self.closes_call(run);
                     self.is_retried(run);
                     if self.runs[run].command.as_ref().is_some_and(|command| command.since.is_some()) {
                         self.stops(run);
@@ -48,6 +50,7 @@ impl JobWorld {
                 self.at(now + nanos(lasts), JobWorldEvent::Thaws { machine });
             }
             JobFault::Cut { lasts } => self.cut_until[machine] = self.cut_until[machine].max(now + nanos(lasts)),
+            JobFault::SlowWrites { lasts } => self.slow_until = self.slow_until.max(now + nanos(lasts)),
             JobFault::Outage { lasts } => self.down_until = self.down_until.max(now + nanos(lasts)),
             JobFault::Failover { lasts, lost } => {
                 self.down_until = self.down_until.max(now + nanos(lasts));

@@ -27,6 +27,8 @@ use crate::{RunOutcome, panics, trace};
 
 /// How long a run waits for the answer to one request, with all its calls.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How much longer a slow write takes: too long for [`ANSWER_TIMEOUT`].
+const SLOW_WRITE_TIME: Duration = Duration::from_secs(4);
 /// The shortest delay of a message: that within one data centre.
 const MESSAGE_DELAY_MIN: Duration = Duration::from_micros(200);
 /// The longest delay of an ordinary message.
@@ -144,6 +146,7 @@ struct JobWorld {
     frozen_until: Vec<u64>,
     cut_until: Vec<u64>,
     down_until: u64,
+    slow_until: u64,
     /// The end of the last fault so far.
     calm_since: u64,
     timings: Timings,
@@ -172,6 +175,7 @@ pub(super) fn play(plan: JobPlan, left_out: &[usize]) -> RunOutcome {
         frozen_until: vec![0; machines],
         cut_until: vec![0; machines],
         down_until: 0,
+        slow_until: 0,
         calm_since: 0,
         timings: timings.expect("the default timings are valid"),
         trace: Vec::new(),

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use bellwether_core::command::CommandMachine as _;
 use bellwether_core::once::{
-    JobAnswer, JobRequest, JobStep, JobTask, JobWrite, RunGrant, RunState, RunnerReply, StartDecision, StartReply,
+    JobAnswer, JobRequest, JobStep, JobTask, JobWrite, RefusalReason, RunGrant, RunState, RunnerReply, StartDecision,
+    StartReply,
 };
 use bellwether_core::records::Stored;
 use bellwether_core::time::ClockReading;
 
 use super::{
     ANSWER_TIMEOUT, JobRun, JobWorld, JobWorldEvent, LATE_MESSAGE_DELAY_MAX, MESSAGE_DELAY_MAX, MESSAGE_DELAY_MIN,
-    SentWrite, StoreAnswer,
+    SLOW_WRITE_TIME, SentWrite, StoreAnswer,
 };
 use crate::clock::nanos;
 use crate::once::judge::lost_writes::Written;
@@ -19,10 +20,12 @@ use crate::once::timetable::true_wall;
 
 impl JobWorld {
     pub(super) fn asks(&mut self, run: usize, task: JobTask) {
-        let now = self.reading(self.runs[run].machine);
+        let now = self.closes_call(run);
         let it = &mut self.runs[run];
-        it.call += 1;
         it.is_ending = matches!(task, JobTask::End { .. });
+        if let JobTask::Start { ask, .. } = &task {
+            self.processes[it.process].memory.client_waits(&it.job, ask.run);
+        }
         let request = it.request.insert(JobRequest::new(it.job.clone(), task));
         let step = request.first_step(&mut self.processes[it.process].memory, now);
         let call = it.call;
@@ -38,8 +41,9 @@ impl JobWorld {
     }
 
     fn sends(&mut self, run: usize, most: Duration, event: JobWorldEvent) {
+        let is_slow = self.now < self.slow_until && matches!(event, JobWorldEvent::Writes { .. });
         if let Some(at) = self.arrival(run, most) {
-            self.at(at, event);
+            self.at(at + if is_slow { nanos(SLOW_WRITE_TIME) } else { 0 }, event);
         }
     }
 
@@ -94,7 +98,9 @@ impl JobWorld {
         let (last, it) = (missed.as_ref().or(self.primary.record()), &mut self.runs[run]);
         let report = record.new_report(last);
         it.unread.extend(report.clone());
-        if last.is_some_and(|last| last.run != record.run && last.slot == record.slot) {
+        if last.is_some_and(|last| {
+            last.run != record.run && last.slot == record.slot && !self.judge.inherits(last, &record)
+        }) {
             self.judge.repeats(it.start.time, &record, it.start.again);
         }
         let gives_time = record.run == it.runner.ask().run && matches!(record.state, RunState::Running { .. });
@@ -136,7 +142,15 @@ impl JobWorld {
     }
 
     fn answers(&mut self, run: usize, JobAnswer { decision, record, reports, .. }: &JobAnswer) {
+        self.processes[self.runs[run].process].memory.note_told(&self.runs[run].job, *decision);
         let now = self.closes_call(run);
+        if let StartDecision::NotYours(RefusalReason::Taken | RefusalReason::MayRunUntil(_)) = decision {
+            let JobRun { process, start, .. } = self.runs[run];
+            let has_left = |it: &JobRun| it.process == process && !it.is_alive && it.runner.ask().run == record.run;
+            if !self.judge.granted.contains(&record.run) && self.runs.iter().any(has_left) {
+                self.judge.refused_for_ungranted_run(start.time);
+            }
+        }
         let it = &mut self.runs[run];
         for report in reports {
             self.judge.told(report, it.unread.contains(report));
@@ -144,6 +158,7 @@ impl JobWorld {
         }
         let reply = match decision {
             StartDecision::Yours => {
+                self.judge.granted.insert(record.run);
                 StartReply::Yours(RunGrant { by: record.by.clone(), slot: record.slot, starts: record.starts })
             }
             StartDecision::NotYours(why) => {
@@ -180,9 +195,12 @@ impl JobWorld {
     }
 
     /// A request has one result: later answers and its time limit have no effect.
-    fn closes_call(&mut self, run: usize) -> ClockReading {
-        self.runs[run].call += 1;
-        self.runs[run].request = None;
+    pub(super) fn closes_call(&mut self, run: usize) -> ClockReading {
+        let it = &mut self.runs[run];
+        it.call += 1;
+        if it.request.take().is_some() && !it.is_ending {
+            self.processes[it.process].memory.client_left(&it.job, it.runner.ask().run);
+        }
         self.reading(self.runs[run].machine)
     }
 }
