@@ -1250,9 +1250,9 @@ paths:
         '503':
           description: >-
             The sidecar cannot decide yet, so repeat the request. Earlier 200 responses stay valid until they expire. The possible causes
-            are an unreachable store, a holder that may have died, and a sidecar that is stopping. A request to acquire the lock also gets
-            503 while the sidecar may be using a different store than the other replicas. The application's health never causes this
-            status.
+            are an unreachable store, a holder that may have died, and a sidecar that is stopping. Such a sidecar still grants locks while
+            it waits for a job, the leader's work, shards, or a lock from before the stop. A request to acquire the lock also gets 503
+            while the sidecar may be using a different store than the other replicas. The application's health never causes this status.
           headers: *retry_headers
           content:
             application/json:

@@ -53,6 +53,12 @@ impl RunningJobs {
         self.state.send_modify(|state| state.runs.retain(|name, (id, _)| (name, *id) != (job, run)));
     }
 
+    /// Whether [`Self::ended`] would wait.
+    pub(super) fn any(&self) -> bool {
+        let (now, state) = ((self.clock)().boot, self.state.borrow());
+        state.requests > 0 || state.runs.values().any(|(_, until)| now < *until)
+    }
+
     /// Waits until each run has ended or is no longer renewed, but not beyond `deadline`.
     pub async fn ended(&self, deadline: Instant) {
         let (mut changes, mut has_told) = (self.state.subscribe(), false);

@@ -131,6 +131,12 @@ impl Shared {
         &self.running_jobs
     }
 
+    /// Whether a job runs or an owner acts. A stop waits for both.
+    #[must_use]
+    pub fn has_unfinished_work(&self) -> bool {
+        self.running_jobs.any() || self.promises.promised_to_owner().is_some()
+    }
+
     /// `Some` if this candidate leads now. A voluntary release of the lock then waits until the hold is dropped, but
     /// for at most `--answer-validity` after standing down.
     #[must_use]

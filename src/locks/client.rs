@@ -50,7 +50,14 @@ impl LockClient {
         reply.await.unwrap_or(ShardReply::Unknown(UnknownReason::Stopping))
     }
 
-    /// Begins the end. The driver ends when no answer is valid any more.
+    /// Begins the end, but named locks are still granted until [`stop`](Self::stop).
+    pub fn drain(&self) {
+        if let Some(mut state) = self.0.state() {
+            self.0.turn(&mut state, LockEvent::Drain);
+        }
+    }
+
+    /// Begins the end, or goes on with it. The driver ends when no answer is valid any more.
     pub fn stop(&self) {
         if let Some(mut state) = self.0.state() {
             self.0.turn(&mut state, LockEvent::Stop);

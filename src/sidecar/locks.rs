@@ -80,7 +80,7 @@ impl SidecarLocks {
     }
 
     /// Begins the end, unless it has begun. Returns until when owners can keep what they have.
-    pub(super) fn stop(&mut self, now: Instant) -> Instant {
+    pub(super) fn drain(&mut self, now: Instant) -> Instant {
         let drained_by = *self.drained_by.get_or_insert_with(|| {
             let timeout = HumanDuration(self.timings.drain_timeout());
             let held = self.client.counts().unwrap_or_default().held;
@@ -91,16 +91,20 @@ impl SidecarLocks {
             if shards > 0 {
                 info!(shards, "waiting up to {timeout} for the owners of shards to stop their work");
             }
-            self.client.stop();
+            self.client.drain();
             now.after(self.timings.drain_timeout())
         });
         self.ends_by.map_or(drained_by, |end| end.min(drained_by))
     }
 
+    pub(super) const fn is_ending(&self) -> bool {
+        self.drained_by.is_some()
+    }
+
     /// Waits until no answer is valid any more and the session is released, but not for ever.
     pub(super) async fn finish(mut self) -> Result<(), JoinError> {
         let now = clock::now().boot;
-        self.stop(now);
+        self.client.stop();
         // Answers from before a deletion may outlast the grace period. The call that ends the session needs time too.
         let deadline = self.drained_by.unwrap_or(now).max(now).after(self.timings.attempt_timeout());
         let Ok(ended) = tokio::time::timeout(deadline.since(now), self.driver.join_next()).await else {

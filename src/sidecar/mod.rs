@@ -113,7 +113,12 @@ impl Process {
         // The leader can then replace this deputy at once.
         drop(self.heartbeat);
         let Self { election, app_probes, pod_label, state_dir, leader_port, mut locks, shared, .. } = self;
-        let jobs = shared.running_jobs().ended(locks.stop(clock::now().boot));
+        let drained_by = locks.drain(clock::now().boot);
+        let drain = async {
+            // A job may need named locks until its end.
+            shared.running_jobs().ended(drained_by).await;
+            locks.finish().await
+        };
         let leave = async {
             pod_label.finish().await;
             if let Some(state_dir) = state_dir {
@@ -129,8 +134,8 @@ impl Process {
             };
             Ok(Box::pin(port.finish(Observer::new(&config.election, of_port, random()?))).await?)
         };
-        let ((), (), closed, released) = tokio::select! {
-            all = async { tokio::join!(leave, jobs, close_port, locks.finish()) } => all,
+        let ((), closed, released) = tokio::select! {
+            all = async { tokio::join!(leave, close_port, drain) } => all,
             never = keep_beating(&shared) => match never {},
         };
         closed?;
@@ -218,6 +223,9 @@ impl Process {
             if let Some(port) = &self.leader_port {
                 port.publish(view);
             }
+        }
+        if self.locks.is_ending() && !self.shared.has_unfinished_work() {
+            self.locks.client.stop();
         }
         let next_step = self.run_effects(now);
         self.election.inquire(now);
@@ -329,9 +337,9 @@ impl Process {
         match signal {
             Signal::Stop(_) => {
                 self.app_probes.stopping(StopReason::Signal);
-                // A command or a hook may need locks while it ends. Then the locks stop after the candidate.
+                // A command or a hook may need locks and shards while it ends. Then their drain begins after the candidate.
                 if !self.has_work {
-                    self.locks.stop(now);
+                    self.locks.drain(now);
                 }
                 return Turn::Event(Event::Stop);
             }

@@ -1,8 +1,9 @@
-//! What a job can still do after its sidecar has got SIGTERM. For locks and shards, see `locks/`.
+//! What a job or an owner can still do after its sidecar has got SIGTERM. For held locks and shards, see `locks/`.
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::sidecar::{LockStore, Sidecar};
+use support::wait_for;
 
 const RUN: &str = "run=01890a5d-ac96-774b-bcce-b302099a8057";
 
@@ -46,5 +47,29 @@ fn a_job_that_outlasts_the_drain_timeout_is_left_running_for_the_next_sidecar() 
     ensure!(sidecar.wait_exit()?.success());
     sidecar.wait_for_log("these jobs have not ended")?;
     assert_eq!(ask(&start(&store, "a", &[])?, "long")?, 200);
+    Ok(())
+}
+
+#[test]
+fn named_locks_are_granted_while_a_job_or_an_owner_finishes_and_then_only_kept() -> Result<()> {
+    let store = LockStore::file()?;
+    let (job, end) = (format!("/once/job?every=1h&ttl=10m&{RUN}"), format!("/once/job/end?exit_code=0&{RUN}"));
+    for [begin, end] in [
+        [("POST", job.as_str()), ("POST", end.as_str())],
+        [("GET", "/leader?owner=a&valid_for=2m&stop_within=2m"), ("DELETE", "/leader?owner=a")],
+    ] {
+        let flags = ["--lease-ttl", "10m", "--drain-timeout", "5m", "--answer-validity", "2m"];
+        let mut sidecar = start(&store, "a", &flags)?;
+        wait_for("the work begins", || Ok(sidecar.request(begin.0, begin.1, &[])?.status == 200))?;
+        sidecar.signal(Signal::SIGTERM)?;
+        sidecar.wait_for(|_, body| body["state"] == "standing_down" || body["state"] == "stopped")?;
+        let send = |method, path: &str| anyhow::Ok(sidecar.request(method, path, &[])?.status);
+        assert_eq!(send("POST", "/locks/late?owner=b&valid_for=2m&wait=1m")?, 200, "{begin:?}");
+        assert_eq!(send("POST", "/shards/late?owner=b&of=2")?, 503);
+        send(end.0, end.1)?;
+        wait_for("no lock is granted", || Ok(send("POST", "/locks/late?owner=c")? == 503))?;
+        assert_eq!(send("DELETE", "/locks/late?owner=b")?, 204);
+        ensure!(sidecar.wait_exit()?.success());
+    }
     Ok(())
 }

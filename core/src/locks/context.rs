@@ -48,6 +48,11 @@ pub(super) struct Context {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Phase {
     Running,
+    /// From [`Drain`](super::LockEvent::Drain) until [`Stop`](super::LockEvent::Stop).
+    Draining,
+    /// Only owners of earlier locks or of shards still finish their work.
+    AwaitingOwners,
+    /// Nothing is granted any more. Owners can keep what they have.
     Stopping,
     Stopped,
 }
@@ -77,6 +82,10 @@ impl Context {
 
     pub(super) fn is_running(&self) -> bool {
         self.phase == Phase::Running
+    }
+
+    pub(super) const fn grants_locks(&self) -> bool {
+        matches!(self.phase, Phase::Running | Phase::Draining | Phase::AwaitingOwners)
     }
 
     pub(super) fn end_by(&mut self, deadline: Instant) {
@@ -127,14 +136,14 @@ impl Context {
 
     /// Plans the next call about another session.
     pub(super) fn settle_peer(&mut self, now: Instant, id: SessionId) {
-        let due = self.peers.next_call(id).filter(|_| self.is_running()).map(|(at, _)| at);
+        let due = self.peers.next_call(id).filter(|_| self.grants_locks()).map(|(at, _)| at);
         let later = self.queue_if_due(now, &Subject::Peer(id), due);
         self.schedule.wake(Subject::Peer(id), later);
     }
 
     /// It is the turn of this session's call.
     pub(super) fn send_for_peer(&mut self, now: Instant, id: SessionId) {
-        let next = self.peers.next_call(id).filter(|_| self.is_running());
+        let next = self.peers.next_call(id).filter(|_| self.grants_locks());
         if self.send_if_due(now, Subject::Peer(id), next).is_some() {
             self.peers.on_sent(id);
             self.schedule.load += self.settings.store.limits.shards_per_write;

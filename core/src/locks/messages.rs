@@ -122,7 +122,10 @@ pub enum LockEvent {
     Watch(WatchReport),
     /// Whether the application is healthy. Without this event it is.
     Health(bool),
-    /// The process is to end. It grants nothing new. Owners can keep what they have for `--drain-timeout`.
+    /// The process is to end within `--drain-timeout`, and its shards stop. Work that must finish first can need named locks,
+    /// so these are still granted.
+    Drain,
+    /// The same, but named locks are granted only while an owner has a lock from before the drain, or shards.
     Stop,
     /// The owners are killed at this instant. So no answer outlasts it, and the process stops then.
     EndBy(Instant),

@@ -11,6 +11,7 @@ use super::names::{Names, Turn, locate};
 use super::session::{Change, Need};
 use super::shard_messages::GroupCounts;
 use super::shards::Groups;
+use super::unknown_reason::UnknownReason;
 use crate::time::{ClockReading, Instant};
 
 /// The state machine. After each input, carry out all effects from [`poll_effect`](Self::poll_effect), then wait no
@@ -44,7 +45,13 @@ impl Locks {
                     self.with_groups(now, Groups::on_health);
                 }
             }
-            LockEvent::Stop => self.stop(now),
+            LockEvent::Drain => self.drain(now),
+            LockEvent::Stop => {
+                self.drain(now);
+                if self.cx.phase == Phase::Draining {
+                    self.cx.phase = Phase::AwaitingOwners;
+                }
+            }
             LockEvent::EndBy(deadline) => self.cx.end_by(deadline),
         }
         self.handle_timeout(now);
@@ -53,6 +60,7 @@ impl Locks {
     /// Does what is due by the clock.
     pub fn handle_timeout(&mut self, now: ClockReading) {
         if self.cx.time_left(now.boot).is_zero() {
+            self.drain(now);
             self.stop(now);
         }
         while let Some(subject) = self.cx.schedule.pop_due(now.boot) {
@@ -64,6 +72,11 @@ impl Locks {
             }
         }
         self.with_groups(now, Groups::settle);
+        // Later locks do not count, or a busy application would keep the process until its deadline.
+        let owners_drain = || self.groups.has_members() || self.names.values().any(|name| name.has_draining_owner());
+        if self.cx.phase == Phase::AwaitingOwners && !owners_drain() {
+            self.stop(now);
+        }
         // The renewal goes first.
         self.advance_session(now);
         while let Some(subject) = self.cx.schedule.dequeue(self.cx.settings.store.limits) {
@@ -82,7 +95,7 @@ impl Locks {
 
     /// The instant at which [`handle_timeout`](Self::handle_timeout) is due next, if ever.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.cx.schedule.next_time().into_iter().chain(self.cx.ends_by.filter(|_| self.cx.is_running())).min()
+        self.cx.schedule.next_time().into_iter().chain(self.cx.ends_by.filter(|_| self.cx.grants_locks())).min()
     }
 
     /// The next thing to do, in order.
@@ -100,13 +113,28 @@ impl Locks {
         self.groups.counts(now, &self.cx.settings)
     }
 
-    fn stop(&mut self, now: ClockReading) {
+    fn drain(&mut self, now: ClockReading) {
         if self.cx.is_running() {
-            self.cx.phase = Phase::Stopping;
+            self.cx.phase = Phase::Draining;
             self.cx.end_by(now.boot.after(self.cx.settings.timings.drain_timeout()));
-            self.update_all(now, Name::on_stop);
+            self.update_all(now, |name, _| name.on_drain());
             self.with_groups(now, Groups::on_stop);
         }
+    }
+
+    fn stop(&mut self, now: ClockReading) {
+        if self.cx.grants_locks() {
+            self.cx.phase = Phase::Stopping;
+            self.refuse_waiters(now, &Reply::Unknown(UnknownReason::Stopping));
+        }
+    }
+
+    fn refuse_waiters(&mut self, now: ClockReading, refusal: &Reply) {
+        self.update_all(now, |name, cx| {
+            if name.slot(0).name.space() == Space::Locks {
+                name.reply_to_all(cx, refusal);
+            }
+        });
     }
 
     const fn turn(&mut self, now: ClockReading) -> Turn<'_> {
@@ -148,8 +176,12 @@ impl Locks {
         if let Ok(answer) = &result {
             self.cx.deletion.note_leases(answer);
         }
-        if let (Subject::Session, Err(Failure::Refused(why))) = (&subject, &result) {
-            self.refuse_waiters_in_jeopardy(now, &Reply::Refused(why.clone()));
+        // A session in jeopardy sends no call about a name. So only a renewal can show that a refusal has become final.
+        if let (Subject::Session, Err(Failure::Refused(why))) = (&subject, &result)
+            && self.cx.session.id().is_some()
+            && self.cx.session.valid(now).is_none()
+        {
+            self.refuse_waiters(now, &Reply::Refused(why.clone()));
         }
         match subject {
             Subject::Session => self.on_session_result(now, result),
@@ -157,17 +189,6 @@ impl Locks {
             Subject::Peer(id) => self.on_peer_result(now, id, result),
             Subject::Group(group) => self.with_groups(now, |groups, turn| groups.on_result(turn, &group, result)),
             Subject::Name(name) => self.update(now, &name, |name, cx| name.on_result(now, cx, result)),
-        }
-    }
-
-    /// A session in jeopardy sends no call about a name. So only a renewal can show that a refusal has become final.
-    fn refuse_waiters_in_jeopardy(&mut self, now: ClockReading, refusal: &Reply) {
-        if self.cx.session.id().is_some() && self.cx.session.valid(now).is_none() {
-            self.update_all(now, |name, cx| {
-                if name.slot(0).name.space() == Space::Locks {
-                    name.reply_to_all(cx, refusal);
-                }
-            });
         }
     }
 
@@ -332,7 +353,8 @@ impl Locks {
         let cx = &mut self.cx;
         let need = match cx.phase {
             Phase::Running if cx.counts != Counts::default() || self.groups.has_members() => Need::Session,
-            Phase::Running => Need::Nothing,
+            Phase::Draining | Phase::AwaitingOwners if cx.counts.waiting > 0 => Need::Session,
+            Phase::Running | Phase::Draining | Phase::AwaitingOwners => Need::Nothing,
             Phase::Stopping if !self.names.is_empty() || self.groups.has_members() => Need::Nothing,
             Phase::Stopping | Phase::Stopped => Need::End,
         };

@@ -188,7 +188,7 @@ impl Promises {
         }
     }
 
-    fn promised_to_owner(&self) -> Option<Instant> {
+    pub(super) fn promised_to_owner(&self) -> Option<Instant> {
         self.acting.borrow().promised().filter(|end| (self.clock)().boot < *end)
     }
 

@@ -40,7 +40,8 @@ fn a_sidecar_that_stops_keeps_a_lock_while_its_answer_is_valid_but_gives_up_the_
     first.wait_for_log("for the holders of named locks")?;
     second.wait_until_leading()?;
     assert_eq!(lock(&second, "POST", "a?owner=b", 409)?["holder"], "first");
-    lock(&first, "POST", "other?owner=a", 503)?;
+    lock(&first, "POST", "other?owner=a", 200)?;
+    lock(&first, "DELETE", "other?owner=a", 204)?;
     lock(&first, "POST", &format!("a?owner=a&term={term}"), 200)?;
     lock(&first, "DELETE", "a?owner=a", 204)?;
     assert!(first.wait_exit()?.success());

@@ -77,7 +77,7 @@ async fn a_wait_ends_with_the_owners_release_an_obstacle_or_the_stop() -> Result
     sidecar.lock("DELETE", "a?owner=first", 204).await?;
     assert_eq!(waiters[1].answer(false).await?.status, 503);
     sidecar.publish(standby());
-    sidecar.locks.stop();
+    sidecar.locks.end_by(bellwether::clock::now().boot);
     assert_eq!(waiters[2].answer(false).await?.json()["error"], "this sidecar is stopping");
     Ok(())
 }

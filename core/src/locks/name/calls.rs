@@ -63,7 +63,7 @@ impl Name {
         };
         let read = Step::Read { slots: self.width, sent: now.boot };
         let old = find(|it| matches!(it, SlotState::Held(Hold { record: HeldRecord::Old { .. }, .. })));
-        let may_rewrite = cx.is_running() && !cx.session.server.allows_claims();
+        let may_rewrite = self.may_claim(cx) && !cx.session.server.allows_claims();
         let moving = find(|it| it.moves_from().is_some()).map(Step::Move);
         let for_hold = old.filter(|_| may_rewrite).map(Step::Rewrite).or(moving);
         let may_claim = cx.session.server.is_ready_for_claims();

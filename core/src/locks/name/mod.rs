@@ -19,7 +19,7 @@ use self::line::Line;
 use self::turns::Turns;
 use super::calls::{Claim, Purpose, Subject};
 use super::context::Context;
-use super::ids::{Owner, Process, SessionId, Slot, Ticket};
+use super::ids::{Owner, Process, SessionId, Slot, Space, Ticket};
 use super::messages::{LockNotice, REPLY_TIMEOUT, Reply};
 use super::peers::SessionState;
 use crate::ids::{Identity, Revision};
@@ -100,6 +100,8 @@ struct Tenure {
     promised_until: Instant,
     /// When the lock is released if its owner stays silent.
     kept_until: Instant,
+    /// The lock is from before the drain, and its owner may need another one to finish.
+    drains: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -169,6 +171,15 @@ impl Name {
         self.waiters.len()
     }
 
+    pub(super) fn has_draining_owner(&self) -> bool {
+        self.slots.iter().any(|(_, it)| matches!(it, SlotState::Held(Hold { user: User::Owner(it), .. }) if it.drains))
+    }
+
+    /// When the process ends, shards stop before named locks.
+    fn may_claim(&self, cx: &Context) -> bool {
+        if self.key.name.space() == Space::Locks { cx.grants_locks() } else { cx.is_running() }
+    }
+
     /// Ends the locks whose time is over. It must run before any other step.
     pub(super) fn expire(&mut self, now: ClockReading, cx: &mut Context) {
         let notice = |(index, state): &(u16, SlotState)| match state {
@@ -199,7 +210,7 @@ impl Name {
             // One read of the group replaces the polls of all its names.
             self.wanted_for = None;
         }
-        if !cx.is_running() {
+        if !self.may_claim(cx) {
             // Other processes delete the rest.
             let can_delete = cx.session.valid(now).is_some() && self.pause_until.max(cx.deletion.until) <= now.boot;
             self.slots.retain(|(_, it)| matches!(it, SlotState::Held(_)) || (can_delete && it.is_unused()));
@@ -223,7 +234,7 @@ impl Name {
         let is_in_line = !self.away.is_empty() || self.line.as_ref().is_some_and(|line| line.has_records());
         let is_busy =
             has_work || awaits_peer || is_in_line || self.must_read || self.call.is_some() || self.is_wanted();
-        let forget_at = Some(self.turns.keep_until).filter(|at| !is_busy && cx.is_running() && now.boot < *at);
+        let forget_at = Some(self.turns.keep_until).filter(|at| !is_busy && self.may_claim(cx) && now.boot < *at);
         cx.schedule.wake(subject, self.deadlines().filter(|at| *at > now.boot).chain(call_at).chain(forget_at).min());
         is_busy || forget_at.is_some()
     }

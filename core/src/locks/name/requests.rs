@@ -77,11 +77,11 @@ impl Name {
     }
 
     /// From now on a lock is kept only while its answers are valid.
-    pub(in crate::locks) fn on_stop(&mut self, cx: &mut Context) {
-        self.reply_to_all(cx, &Reply::Unknown(UnknownReason::Stopping));
+    pub(in crate::locks) fn on_drain(&mut self) {
+        self.wanted_for = None;
         for (_, state) in &mut self.slots {
             if let SlotState::Held(Hold { user: User::Owner(tenure), .. }) = state {
-                tenure.kept_until = tenure.promised_until;
+                (tenure.kept_until, tenure.drains) = (tenure.promised_until, true);
             }
         }
     }
@@ -110,7 +110,8 @@ impl Name {
         let Some(owner) = first.filter(|_| cx.session.valid(now).is_some()).map(|waiter| waiter.owner.clone()) else {
             return self.set(index, Some(SlotState::Unused { version, was_held: false }));
         };
-        let user = User::Owner(Tenure { owner, process, promised_until: now.boot, kept_until: now.boot });
+        let user =
+            User::Owner(Tenure { owner, process, promised_until: now.boot, kept_until: now.boot, drains: false });
         let mut hold = Hold { user, token, since: now.wall, record: HeldRecord::Written(version) };
         self.waiters.retain(|waiter| {
             let is_owner = hold.belongs_to(&waiter.owner);
@@ -219,7 +220,7 @@ impl Hold {
 /// Why no further request may wait.
 fn refusal(cx: &Context) -> Option<Reply> {
     let held_max = cx.settings.store.limits.held_max;
-    let why = if !cx.is_running() {
+    let why = if !cx.grants_locks() {
         return Some(Reply::Unknown(UnknownReason::Stopping));
     } else if cx.counts.waiting >= WAITERS_MAX {
         format!("{WAITERS_MAX} requests already wait for locks in this sidecar, the maximum; send fewer at a time")

@@ -10,7 +10,7 @@ use crate::time::Instant;
 
 impl Name {
     pub(super) fn settle_line(&mut self, now: Instant, cx: &mut Context) {
-        self.away.retain(|away| now < away.until && cx.is_running());
+        self.away.retain(|away| now < away.until && cx.grants_locks());
         let oldest =
             self.waiters.front().map(|it| it.since).into_iter().chain(self.away.iter().map(|it| it.since)).min();
         if oldest.is_some() && self.has_foreign(self.width) {

@@ -164,10 +164,8 @@ fn a_process_that_stops_exits_when_its_answers_have_ended_and_leaves_nothing() {
         let (mut stage, grant) = Stage::held(kind, 1);
         let waiter = stage.send_as(0, "b", "n", take_within(LEASE));
         stage.tell(0, LockEvent::Stop);
-        let stopping = Reply::Unknown(UnknownReason::Stopping);
-        assert_eq!(stage.reply(waiter), Some(&stopping));
-        assert_eq!(stage.ask(0, "other", take_within(LEASE)), stopping);
         let took = stage.play_until(|stage| stage[0].life == Life::Exited);
+        assert_eq!(stage.reply(waiter), Some(&Reply::Unknown(UnknownReason::Stopping)));
         assert!((grant.valid_for..grant.valid_for + SECOND).contains(&took), "{kind:?}: {took:?}");
         assert!(stage.store.claims().is_empty() && stage.sessions().is_empty());
     }

@@ -29,8 +29,7 @@ fn a_lock_can_be_kept_until_the_end_and_is_then_free_at_once() {
         let Reply::Granted(grant) = stage.ask(0, "n", take) else { panic!("it is free") };
         let end = stage.boot().after(DRAIN);
         stage.tell(0, if is_deletion { LockEvent::EndBy(end) } else { LockEvent::Stop });
-        let other = stage.ask(0, "other", take);
-        assert_eq!(other == Reply::Unknown(UnknownReason::Stopping), !is_deletion, "{other:?}");
+        assert!(matches!(stage.ask(0, "other", take), Reply::Granted(_)), "the owner may need a second lock");
         while stage.boot().after(SECOND) < end {
             let asked = stage.boot();
             let kept = stage.ask(0, "n", RequestKind::Keep { token: grant.term.token, valid_for: VALID_FOR });
@@ -45,6 +44,27 @@ fn a_lock_can_be_kept_until_the_end_and_is_then_free_at_once() {
     }
 }
 
+/// The process has no session yet, and the holder dies.
+#[test]
+fn a_drain_waits_for_a_held_lock_but_that_lock_lets_no_further_one_be_granted() {
+    for kind in StoreKind::ALL {
+        let mut stage = Stage::new(kind, 1);
+        stage.start(SECOND * 6);
+        stage.take(1, "n");
+        stage.tell(0, LockEvent::Drain);
+        stage[1].life = Life::CutOff;
+        let waiter = stage.send_as(0, "job", "n", take_within(DRAIN));
+        stage.play_until(|stage| stage.reply(waiter).is_some());
+        assert!(matches!(stage.reply(waiter), Some(Reply::Granted(_))), "{kind:?}: {:?}", stage.reply(waiter));
+        let second = stage.send_as(0, "other", "n", take_within(DRAIN));
+        stage.tell(0, LockEvent::Stop);
+        assert_eq!(stage.reply(second), Some(&Reply::Unknown(UnknownReason::Stopping)));
+        assert!(stage[0].life != Life::Exited);
+        stage.play_until(|stage| stage[0].life == Life::Exited);
+        assert!(stage.store.claims().is_empty() && stage.had_one_owner(), "{kind:?}");
+    }
+}
+
 #[test]
 fn after_a_stop_shards_stay_while_their_owner_asks_and_has_not_stopped_their_work() {
     for says_stopped in [false, true] {
@@ -52,6 +72,8 @@ fn after_a_stop_shards_stay_while_their_owner_asks_and_has_not_stopped_their_wor
         let stopped = Some(list(&mut stage, ASK).version);
         assert_eq!(list(&mut stage, ListParameters { stopped, ..ASK }).shards.len(), 2);
         stage.tell(0, LockEvent::Stop);
+        stage.take(0, "for-a-shard");
+        stage.ask(0, "for-a-shard", RequestKind::Release);
         for _ in 0..7 {
             stage.play(SECOND);
             assert_eq!(list(&mut stage, ASK).shards, []);

@@ -118,9 +118,13 @@ impl World<'_> {
             return Ok(());
         }
         self.machines[at].stopping_since = Some(self.now);
-        // Every third machine is a pod that is deleted, and whose application uses all of the grace period.
-        let event =
-            if at % 3 == 2 { LockEvent::EndBy(self.reading(at).boot.after(GRACE_PERIOD)) } else { LockEvent::Stop };
+        let event = match at % 3 {
+            0 => LockEvent::Stop,
+            // A job uses all of the drain timeout.
+            1 => LockEvent::Drain,
+            // The pod is deleted, and its application uses all of the grace period.
+            _ => LockEvent::EndBy(self.reading(at).boot.after(GRACE_PERIOD)),
+        };
         self.hand_in(at, Some(event))
     }
 

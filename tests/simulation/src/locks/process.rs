@@ -105,7 +105,7 @@ impl Process {
             }
             LockEvent::Cancel(ticket, _) | LockEvent::CancelShards(ticket, _) => drop(self.requests.remove(ticket)),
             LockEvent::Answered(subject, _) => drop(self.calls.remove(subject)),
-            LockEvent::Watch(_) | LockEvent::Health(_) | LockEvent::Stop | LockEvent::EndBy(_) => {}
+            LockEvent::Watch(_) | LockEvent::Health(_) | LockEvent::Drain | LockEvent::Stop | LockEvent::EndBy(_) => {}
         }
     }
 
