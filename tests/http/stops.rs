@@ -59,10 +59,14 @@ fn named_locks_are_granted_while_a_job_or_an_owner_finishes_and_then_only_kept()
         [("GET", "/leader?owner=a&valid_for=2m&stop_within=2m"), ("DELETE", "/leader?owner=a")],
     ] {
         let flags = ["--lease-ttl", "10m", "--drain-timeout", "5m", "--answer-validity", "2m"];
-        let mut sidecar = start(&store, "a", &flags)?;
+        // A poll of `/leader` without `valid_for` would delay the stop by that validity.
+        let mut sidecar = Sidecar::start(&store.sidecar(env!("CARGO_BIN_EXE_bellwether"), "a").with(&flags))?;
         wait_for("the work begins", || Ok(sidecar.request(begin.0, begin.1, &[])?.status == 200))?;
         sidecar.signal(Signal::SIGTERM)?;
-        sidecar.wait_for(|_, body| body["state"] == "standing_down" || body["state"] == "stopped")?;
+        wait_for("the stop", || {
+            let body = sidecar.request("GET", "/leader?valid_for=0s", &[])?.json();
+            Ok(body["state"] == "standing_down" || body["state"] == "stopped")
+        })?;
         let send = |method, path: &str| anyhow::Ok(sidecar.request(method, path, &[])?.status);
         assert_eq!(send("POST", "/locks/late?owner=b&valid_for=2m&wait=1m")?, 200, "{begin:?}");
         assert_eq!(send("POST", "/shards/late?owner=b&of=2")?, 503);
