@@ -224,7 +224,10 @@ impl Process {
                 port.publish(view);
             }
         }
-        if self.locks.is_ending() && !self.shared.has_unfinished_work() {
+        if self.locks.is_ending()
+            && !self.shared.has_unfinished_work()
+            && !self.election.candidate().awaits_application()
+        {
             self.locks.client.stop();
         }
         let next_step = self.run_effects(now);

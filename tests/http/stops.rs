@@ -1,5 +1,7 @@
 //! What a job or an owner can still do after its sidecar has got SIGTERM. For held locks and shards, see `locks/`.
 
+use std::net::TcpListener;
+
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::sidecar::{LockStore, Sidecar};
@@ -75,5 +77,19 @@ fn named_locks_are_granted_while_a_job_or_an_owner_finishes_and_then_only_kept()
         assert_eq!(send("DELETE", "/locks/late?owner=b")?, 204);
         ensure!(sidecar.wait_exit()?.success());
     }
+    Ok(())
+}
+
+#[test]
+fn named_locks_are_granted_while_the_leader_waits_for_its_application_to_exit() -> Result<()> {
+    let (store, application) = (LockStore::file()?, TcpListener::bind("127.0.0.1:0")?);
+    let probe = format!("tcp://{}", application.local_addr()?);
+    let mut sidecar = start(&store, "a", &["--app-health", &probe, "--drain-timeout", "5m"])?;
+    sidecar.wait_until_leading()?;
+    sidecar.signal(Signal::SIGTERM)?;
+    sidecar.wait_for(|_, body| body["state"] == "standing_down")?;
+    assert_eq!(sidecar.request("POST", "/locks/late?owner=b&wait=1m", &[])?.status, 200);
+    drop(application);
+    ensure!(sidecar.wait_exit()?.success());
     Ok(())
 }

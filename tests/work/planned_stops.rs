@@ -86,9 +86,9 @@ fn the_release_waits_for_the_last_200_but_not_for_the_end_of_a_checked_applicati
         let valid_for = Duration::from_millis(body["valid_for_ms"].as_u64().unwrap_or_default());
         ensure!(status == 200 && !valid_for.is_zero(), "{body}");
         if is_signalled {
-            one.signal(Signal::SIGTERM)?
+            one.signal(Signal::SIGTERM)?;
         } else {
-            fs::write(fixture.path("finish"), "")?
+            fs::write(fixture.path("finish"), "")?;
         }
         wait_for("the release", || Ok(!fixture.store.is_held()?))?;
         ensure!(Moment::now() >= asked.after(valid_for), "{}", one.log_tail());

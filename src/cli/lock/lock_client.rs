@@ -137,8 +137,8 @@ impl LockAsker {
     pub(super) fn failure_of_renewal(&self) -> String {
         match self.backend {
             Backend::Sidecar(..) => {
-                "the sidecar's log says why, unless it or this process was paused, or it has an older version and a long \
-                 --keepalive-interval"
+                "the sidecar may be stopping; its log says why, unless it or this process was paused, or it has an older \
+                 version and a long --keepalive-interval"
                     .into()
             }
             Backend::Store(..) => self.causes.borrow().of_renewal(),

@@ -28,7 +28,7 @@ const TERMINAL_TIMEOUT: Duration = Duration::from_mins(2);
 const STDERR_CHARS_MAX: usize = 500;
 
 /// A process has one kubeconfig. All its clients share the login, because each run of a plugin may prompt a person.
-static LOGIN: Mutex<Option<Login>> = Mutex::new(None);
+static LOGIN: Mutex<Option<Result<Login, String>>> = Mutex::new(None);
 
 #[derive(Deserialize)]
 struct ExecCredential {
@@ -51,20 +51,17 @@ struct Login {
 }
 
 /// Replaces the plugin in the user's settings with its token or certificate, and returns when these expire. The plugin
-/// runs unless an earlier result is still valid. A message has the file's name first, then this error.
+/// runs again only after that time. A message has the file's name first, then this error.
 pub(super) fn log_in(user: &mut AuthInfo) -> Result<Option<WallTime>, String> {
     let Some(plugin) = user.exec.take() else { return Ok(None) };
     let mut login = LOGIN.lock().unwrap_or_else(PoisonError::into_inner);
-    let Login { credential, expires_at } = match &mut *login {
-        Some(valid) if !has_passed(valid.expires_at) => valid,
-        missing => {
-            let has_terminal = io::stdin().is_terminal();
-            let limit = if has_terminal { TERMINAL_TIMEOUT } else { UNATTENDED_TIMEOUT };
-            missing.insert(run(&plugin, has_terminal, limit).map_err(|why| {
-                format!("has the credential plugin {}, which {why}", redacted(&plugin.command.unwrap_or_default()))
-            })?)
-        }
-    };
+    login.take_if(|result| result.as_ref().is_ok_and(|login| has_passed(login.expires_at)));
+    let has_terminal = io::stdin().is_terminal();
+    let limit = if has_terminal { TERMINAL_TIMEOUT } else { UNATTENDED_TIMEOUT };
+    let result = login.get_or_insert_with(|| run(&plugin, has_terminal, limit));
+    let Login { credential, expires_at } = result.as_ref().map_err(|why| {
+        format!("has the credential plugin {}, which {why}", redacted(&plugin.command.unwrap_or_default()))
+    })?;
     user.token = credential.token.clone().map(Into::into);
     if let Some(certificate) = credential.client_certificate_data.as_ref().filter(|text| !text.is_empty()) {
         user.client_certificate_data = Some(BASE64_STANDARD.encode(certificate));
@@ -156,7 +153,7 @@ mod tests {
         };
         let first = token();
         assert_eq!(token(), first);
-        LOGIN.lock().unwrap().as_mut().unwrap().expires_at = Some(clock::now().wall);
+        LOGIN.lock().unwrap().as_mut().unwrap().as_mut().unwrap().expires_at = Some(clock::now().wall);
         assert_ne!(token(), first);
     }
 }

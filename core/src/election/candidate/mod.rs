@@ -139,6 +139,12 @@ impl Candidate {
         self.view.state == PublicState::Standby && self.standing(now).activity == Activity::StandingBy
     }
 
+    /// Whether a stop waits for the checked application to exit.
+    #[must_use]
+    pub const fn awaits_application(&self) -> bool {
+        self.leadership.awaits_application()
+    }
+
     /// Every input ends with a turn. A turn decides by the current state and not by the last event, so a lost event
     /// causes a delay but never a wrong result. The order matters:
     ///

@@ -83,6 +83,14 @@ impl Leadership {
         }
     }
 
+    pub(in crate::election) const fn awaits_application(&self) -> bool {
+        matches!(
+            self.state,
+            CandidateState::StandingDown(StandingDown { step: StandDownStep::Settling { awaited, .. }, .. })
+                if awaited.application
+        )
+    }
+
     pub(in crate::election) fn on_application_exit(&mut self) {
         if let CandidateState::StandingDown(StandingDown {
             step: StandDownStep::Settling { awaited, deadline }, ..

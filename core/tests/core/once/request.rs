@@ -136,7 +136,8 @@ fn a_run_goes_to_the_next_start_only_if_its_own_start_cannot_have_learnt_of_it()
 
 #[test]
 fn a_repeat_that_was_never_granted_goes_only_to_a_start_that_asks_for_one() {
-    let repeats: [(Ending, fn(StartRequest) -> StartRequest); 3] = [
+    type Change = fn(StartRequest) -> StartRequest;
+    let repeats: [(Ending, Change); 3] = [
         (Ending::Exited(0), |ask| StartRequest { again: true, ..ask }),
         (Ending::Exited(3), |ask| StartRequest { retry_failed: true, ..ask }),
         (Ending::Stopped, |ask| ask),
