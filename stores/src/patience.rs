@@ -51,6 +51,11 @@ impl Patience {
         }
     }
 
+    /// Whether the last response has taken so long that the next one may well be overdue.
+    pub(crate) fn is_slow(&self, attempt_timeout: Duration) -> bool {
+        self.last().expected_max() > attempt_timeout
+    }
+
     fn last(&self) -> MutexGuard<'_, ResponseTime> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -10,6 +10,7 @@ pub mod harness;
 mod jobs;
 mod neighbours;
 mod passing_faults;
+mod poolers;
 mod schemas;
 mod server_settings;
 mod servers;

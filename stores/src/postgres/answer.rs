@@ -1,14 +1,11 @@
 //! The result of a statement, which names the server that has run it.
 
-use std::time::Duration;
-
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::failure::{NOT_PRIMARY, PostgresError};
 use super::server_settings::{AS_APPLICATION, COMMIT};
-use super::session::Session;
 use crate::ids::Server;
 use crate::time::WallTime;
 use crate::timestamps::wall_time;
@@ -49,10 +46,13 @@ impl<R: DeserializeOwned> Answer<R> {
     }
 }
 
-/// The primary at the other end of a session.
-pub(super) async fn server_of(session: &Session, attempt_timeout: Duration) -> Result<Server, PostgresError> {
-    let sql = format!("{SERVER}, found AS (SELECT NULL::json AS row) {ANSWER}").replace(COMMIT, AS_APPLICATION);
-    let rows = session.run(&sql, &[], attempt_timeout).await?;
+/// A statement that only names its server.
+pub(super) fn server_statement() -> String {
+    format!("{SERVER}, found AS (SELECT NULL::json AS row) {ANSWER}").replace(COMMIT, AS_APPLICATION)
+}
+
+/// The primary that has answered that statement.
+pub(super) fn server_in(rows: &[String]) -> Result<Server, PostgresError> {
     Answer::<IgnoredAny>::parse(&rows.concat())?
         .map(|answer| answer.server)
         .ok_or_else(|| PostgresError::passing(NOT_PRIMARY))

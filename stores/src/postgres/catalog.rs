@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use super::database::Database;
 use super::failure::{NOT_PRIMARY, PostgresError};
-use super::session::Session;
+use super::session::{Column, Session, Values};
 
 /// The oldest version with `gen_random_uuid()`.
 const VERSION_MIN: u32 = 13;
@@ -174,6 +174,15 @@ pub(super) fn marked_count() -> String {
 
 /// Fails unless the server is a primary that Bellwether supports.
 pub(super) async fn inspect(session: &Session, database: &Database) -> Result<Catalog, PostgresError> {
+    Ok(inspect_with(session, database, &[]).await?.0)
+}
+
+/// The `others` share the round trip.
+pub(super) async fn inspect_with(
+    session: &Session,
+    database: &Database,
+    others: &[(&str, Values<'_>)],
+) -> Result<(Catalog, Vec<Column>), PostgresError> {
     let version = session.pipeline.parameter("server_version").unwrap_or_default();
     // These servers may not understand the first statement.
     check_product(if session.pipeline.parameter("crdb_version").is_some() { "CockroachDB" } else { &version })?;
@@ -194,11 +203,13 @@ pub(super) async fn inspect(session: &Session, database: &Database) -> Result<Ca
         .replace("{is_ours}", IS_OURS)
         .replace("{tables_max}", &TABLES_MAX.to_string());
     let (settings, used) = (&database.settings, database.known().table.clone());
-    let rows = session.run(&sql, &[settings.schema.as_deref(), used.as_deref()], settings.set_up_timeout()).await?;
-    let catalog: Catalog = serde_json::from_str(&rows.concat())
+    let values = [settings.schema.as_deref(), used.as_deref()];
+    let statements = [&[(sql.as_str(), &values[..])], others].concat();
+    let mut results = session.run_all(&statements, settings.set_up_timeout()).await?;
+    let catalog: Catalog = serde_json::from_str(&results.remove(0)?.concat())
         .map_err(|error| PostgresError::refused(format!("it does not answer like PostgreSQL: {error}")))?;
     check_product(&catalog.product)?;
-    if catalog.is_primary { Ok(catalog) } else { Err(PostgresError::passing(NOT_PRIMARY)) }
+    if catalog.is_primary { Ok((catalog, results)) } else { Err(PostgresError::passing(NOT_PRIMARY)) }
 }
 
 /// Refuses servers that speak the protocol, but have no timelines.

@@ -32,7 +32,7 @@ struct Sent {
 /// so this writes one into memory: its length, its code, the id and a key.
 pub(super) async fn announced_process(client: &Client) -> Option<String> {
     let (into, mut request) = tokio::io::duplex(1024);
-    client.cancel_token().cancel_query_raw(Wire::plain(into), Established).await.ok()?;
+    client.cancel_token().cancel_query_raw(Wire::new(into, None, None), Established).await.ok()?;
     request.read_u64().await.ok()?;
     Some(request.read_i32().await.ok()?.to_string())
 }

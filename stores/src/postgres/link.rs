@@ -17,8 +17,8 @@ use super::server_settings::{ALWAYS_REPLICATED, AS_APPLICATION, COMMIT};
 use super::session::Values;
 use crate::patience::Patience;
 
-/// How long a notification may delay the response to a write. It is sent in any case, but the server logs an error if a
-/// process exits with an open request.
+/// How long a notification may delay the response to a write. The server logs an error if a process exits with an open
+/// request.
 const ANNOUNCE_WAIT_MAX: Duration = Duration::from_millis(250);
 
 #[derive(Clone)]
@@ -69,6 +69,10 @@ impl Link {
         let primary = self.connector.connection(attempt_timeout).await?;
         let request = primary.session.notify(channel, payloads, attempt_timeout);
         self.wait(&self.reads, &primary, request.boxed(), attempt_timeout).await
+    }
+
+    pub(super) fn has_slow_writes(&self, attempt_timeout: Duration) -> bool {
+        self.writes.is_slow(attempt_timeout)
     }
 
     /// Notifies others of a write that has succeeded. They also read without a notification, so a failure does no harm.

@@ -79,9 +79,9 @@ impl Login<'_> {
     async fn open_with(&self, address: Option<&Address>, has_tls: &mut bool) -> Result<Session, PostgresError> {
         let wire = match address {
             Some(address) => self.dial(address, has_tls).await?,
-            None => Wire::plain(UnixStream::connect(self.host.socket().unwrap_or_default()).await?),
+            None => Wire::new(UnixStream::connect(self.host.socket().unwrap_or_default()).await?, None, None),
         };
-        let port = wire.port;
+        let (port, idle) = (wire.port, Arc::clone(&wire.idle));
         let Settings { user, database, application_name, options, .. } = self.settings;
         let mut config = tokio_postgres::Config::new();
         config.user(user).dbname(database).application_name(application_name);
@@ -112,7 +112,7 @@ impl Login<'_> {
                 Ok(_) | Err(_) => failure,
             }
         })?;
-        Ok(Session::new(Pipeline::new(client, connection), *has_tls, port))
+        Ok(Session::new(Pipeline::new(client, connection, idle), *has_tls, port))
     }
 
     async fn dial(&self, address: &Address, has_tls: &mut bool) -> Result<Wire, PostgresError> {
@@ -135,13 +135,13 @@ impl Login<'_> {
             }
         }
         if !*has_tls {
-            return Ok(Wire { port, ..Wire::plain(tcp) });
+            return Ok(Wire::new(tcp, None, port));
         }
         let name = ServerName::try_from(self.host.name.clone()).map_err(|_why| {
             PostgresError::refused("TLS cannot be used with this host name; use another name of the server")
         })?;
         let stream = TlsConnector::from(Arc::clone(&self.tls)).connect(name, tcp).await?;
         let binding = stream.get_ref().1.peer_certificates().and_then(|chain| channel_binding(chain.first()?));
-        Ok(Wire { stream: Box::new(stream), binding, port })
+        Ok(Wire::new(stream, binding, port))
     }
 }

@@ -1,5 +1,7 @@
-//! The IO of one connection. A request is sent without waiting for the responses to earlier ones, and a caller that stops
-//! waiting does the connection no harm.
+//! The IO of one connection. A caller that stops waiting does the connection no harm.
+//!
+//! A pooler takes its server back when a transaction ends, and may drop what has been sent after that transaction. So each
+//! transaction waits for the end of the one before it, unless the connection is known to be direct.
 
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,6 +9,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_postgres::{AsyncMessage, Client, Connection, Error};
 
@@ -20,6 +23,8 @@ pub(super) struct Pipeline {
     /// `None` only while the pipeline is dropped.
     client: Option<Client>,
     io: Arc<Mutex<Io>>,
+    /// See [`Wire::idle`]. It is closed when no transaction needs to wait any more.
+    idle: Arc<Semaphore>,
     _task: JoinSet<()>,
 }
 
@@ -32,12 +37,17 @@ struct Io {
 }
 
 impl Pipeline {
-    pub(super) fn new(client: Client, connection: Connection<Wire, Wire>) -> Self {
+    pub(super) fn new(client: Client, connection: Connection<Wire, Wire>, idle: Arc<Semaphore>) -> Self {
         let io = Io { connection: Ok(connection), payloads: Vec::new(), listener: Waker::noop().clone() };
         let (io, mut task) = (Arc::new(Mutex::new(io)), JoinSet::new());
-        let of_task = Arc::clone(&io);
-        task.spawn(poll_fn(move |context| lock(&of_task).poll(context)));
-        Self { client: Some(client), io, _task: task }
+        let (io_of_task, idle_of_task) = (Arc::clone(&io), Arc::clone(&idle));
+        task.spawn(poll_fn(move |context| lock(&io_of_task).poll(context).map(|()| idle_of_task.close())));
+        Self { client: Some(client), io, idle, _task: task }
+    }
+
+    /// From now on, transactions are sent without waiting for earlier ones.
+    pub(super) fn use_directly(&self) {
+        self.idle.close();
     }
 
     pub(super) const fn client(&self) -> &Client {
@@ -54,17 +64,25 @@ impl Pipeline {
         lock(&self.io).connection.is_ok()
     }
 
-    /// The library queues a request when its future is first polled. That happens under the lock, so the parts of a
-    /// transaction leave together, and no other request comes between them.
+    /// Sends one transaction. The library queues a request when its future is first polled. That happens under the lock, so
+    /// the parts of a transaction leave together, and no other request comes between them.
     pub(super) async fn send<T>(&self, mut requests: BoxFuture<'_, Result<T, Error>>) -> Result<T, PostgresError> {
-        poll_fn(|context| {
-            let io = lock(&self.io);
-            requests.poll_unpin(context).map_err(|error| match &io.connection {
-                Err(cause) if error.is_closed() => cause.clone(),
-                Ok(_) | Err(_) => error.into(),
-            })
-        })
-        .await
+        if let Ok(turn) = self.idle.acquire().await {
+            turn.forget();
+        }
+        let responses = poll_fn(|context| {
+            let _io = lock(&self.io);
+            requests.poll_unpin(context)
+        });
+        responses.await.map_err(|error| self.explain(error))
+    }
+
+    /// The library does not tell a request why its connection has ended.
+    pub(super) fn explain(&self, error: Error) -> PostgresError {
+        match &lock(&self.io).connection {
+            Err(cause) if error.is_closed() => cause.clone(),
+            Ok(_) | Err(_) => error.into(),
+        }
     }
 
     /// Waits until at least one notification has arrived since the last call. Returns the payloads of the first

@@ -167,12 +167,17 @@ impl Rows {
         if written.as_ref().is_some_and(|row| row.is_conflict) {
             return Ok(None);
         }
-        if written.is_none() {
-            statement.check_not_dropped(&self.link, server, expected, timeout).await?;
-        } else if let Some(channel) = &self.channel {
+        let Some(row) = written else {
+            return statement.check_not_dropped(&self.link, server, expected, timeout).await.map(|()| None);
+        };
+        // Behind a pooler the next renewal waits for the notification, and with a slow server it has no time for that.
+        let delays_renewal = row.holder.is_some()
+            && self.link.has_slow_writes(timeout)
+            && self.link.connector.current().is_some_and(|primary| !primary.session.is_direct());
+        if let Some(channel) = self.channel.as_ref().filter(|_| !delays_renewal) {
             self.link.announce(channel, &[String::new()], timeout).await;
         }
-        Ok(written)
+        Ok(Some(row))
     }
 
     /// Returns whether the row had this version.

@@ -1,10 +1,11 @@
-//! Runs transactions on one connection. Each takes one round trip, also while others are on their way.
+//! Runs transactions on one connection. Each takes one round trip.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::try_join3;
+use futures_util::future::{join_all, try_join3};
+use tokio_postgres::Row;
 use tokio_postgres::types::{ToSql, Type};
 
 use super::direct::{self, Direct};
@@ -21,6 +22,9 @@ const WAITING_COMMITS: &str = "SELECT '' FROM pg_stat_activity \
 
 /// The parameters of a statement. All are text, and the statement converts them.
 pub(super) type Values<'a> = &'a [Option<&'a str>];
+
+/// The first column of a statement's rows, or its failure.
+pub(super) type Column = Result<Vec<String>, PostgresError>;
 
 pub(super) struct Session {
     pub(super) pipeline: Pipeline,
@@ -75,63 +79,75 @@ impl Session {
         if self.is_ascii_only.load(Ordering::Relaxed) { Encoding::AsciiOnly } else { self.server_encoding }
     }
 
-    /// Whether there is certainly no pooler. A user who may not find that out can still do all that works with one.
-    pub(super) async fn is_direct(&self, attempt_timeout: Duration) -> bool {
-        let process = direct::announced_process(self.pipeline.client()).await;
-        let port = self.port.map(|port| port.to_string());
-        let rows = self.run(direct::IS_DIRECT, &[process.as_deref(), port.as_deref()], attempt_timeout).await;
-        rows.is_ok_and(|rows| !rows.is_empty())
+    /// The parameters of [`IS_DIRECT`](direct::IS_DIRECT).
+    pub(super) async fn process_and_port(&self) -> [Option<String>; 2] {
+        [direct::announced_process(self.pipeline.client()).await, self.port.map(|port| port.to_string())]
     }
 
     /// From now on, settings and prepared statements stay on the connection, and each statement commits by itself.
     pub(super) fn use_directly(&mut self) {
         self.direct = Some(Direct::default());
+        self.pipeline.use_directly();
+    }
+
+    pub(super) const fn is_direct(&self) -> bool {
+        self.direct.is_some()
     }
 
     /// Runs one statement in a transaction of its own, and returns its first column after the commit.
-    pub(super) async fn run(
+    pub(super) async fn run(&self, sql: &str, values: Values<'_>, attempt_timeout: Duration) -> Column {
+        self.run_all(&[(sql, values)], attempt_timeout).await?.swap_remove(0)
+    }
+
+    /// Runs statements in one round trip, and returns the result of each. Those after a failure may fail because of it.
+    pub(super) async fn run_all(
         &self,
-        sql: &str,
-        values: Values<'_>,
+        statements: &[(&str, Values<'_>)],
         attempt_timeout: Duration,
-    ) -> Result<Vec<String>, PostgresError> {
-        let failure = match self.transaction(sql, values, attempt_timeout).await {
-            Ok(rows) => return Ok(rows),
-            Err(failure) => failure,
-        };
-        if failure.code == UNTRANSLATABLE && self.server_encoding == Encoding::Other {
+    ) -> Result<Vec<Column>, PostgresError> {
+        let results = self.transaction(statements, attempt_timeout).await?;
+        let code = results.iter().find_map(|result| Some(result.as_ref().err()?.code.as_str()));
+        if code == Some(UNTRANSLATABLE) && self.server_encoding == Encoding::Other {
             self.send_only_ascii();
-            return self.transaction(sql, values, attempt_timeout).await;
+            return self.transaction(statements, attempt_timeout).await;
         }
-        if failure.code == LOCK_TIMEOUT
-            && self.transaction(WAITING_COMMITS, &[], attempt_timeout).await.is_ok_and(|it| !it.is_empty())
+        if code == Some(LOCK_TIMEOUT)
+            && let Ok(found) = self.transaction(&[(WAITING_COMMITS, &[])], attempt_timeout).await
+            && found[0].as_ref().is_ok_and(|rows| !rows.is_empty())
         {
             return Err(PostgresError::new(Remedy::TimeOrPerson, WAITS_FOR_REPLICA));
         }
-        Err(failure)
+        Ok(results)
     }
 
     /// All parts are sent together, so they take one round trip, and no lock waits for this process.
     async fn transaction(
         &self,
-        sql: &str,
-        values: Values<'_>,
+        statements: &[(&str, Values<'_>)],
         attempt_timeout: Duration,
-    ) -> Result<Vec<String>, PostgresError> {
+    ) -> Result<Vec<Column>, PostgresError> {
         let (client, encoding) = (self.pipeline.client(), self.encoding());
-        let values: Vec<_> = values.iter().map(|value| value.map(|text| encoding.encode(text))).collect();
-        let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
+        let queries = join_all(statements.iter().map(|&(sql, values)| async move {
+            let values: Vec<_> = values.iter().map(|value| value.map(|text| encoding.encode(text))).collect();
+            let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
+            match &self.direct {
+                Some(direct) => direct.query(client, sql, &values, attempt_timeout).await,
+                None => client.query_typed(sql, &values).await,
+            }
+        }));
         let requests = async {
-            if let Some(direct) = &self.direct {
-                return direct.query(client, sql, &values, attempt_timeout).await;
+            if self.is_direct() {
+                return Ok(queries.await);
             }
             let settings = server_settings::for_transaction(attempt_timeout, self.access == READ_ONLY);
             let begin = format!("BEGIN ISOLATION LEVEL READ COMMITTED {}; {settings}", self.access);
-            let query = client.query_typed(sql, &values);
-            Ok(try_join3(client.batch_execute(&begin), query, client.batch_execute(self.ending)).await?.1)
+            Ok(try_join3(client.batch_execute(&begin), queries.map(Ok), client.batch_execute(self.ending)).await?.1)
         };
-        let rows = self.pipeline.send(requests.boxed()).await?;
-        rows.iter().map(|row| Ok(encoding.decode(row.try_get(0)?))).collect()
+        let decode = |row: &Row| Ok(encoding.decode(row.try_get(0)?));
+        let results = self.pipeline.send(requests.boxed()).await?.into_iter();
+        Ok(results
+            .map(|rows| rows.map_err(|error| self.pipeline.explain(error))?.iter().map(decode).collect())
+            .collect())
     }
 
     /// Notifies in a transaction that writes nothing, because it holds a lock of the whole cluster during its commit.

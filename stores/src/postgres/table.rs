@@ -1,10 +1,10 @@
 //! Chooses and checks the table on each new connection, and creates it if the database has none.
 
-use futures_util::future::join3;
 use tracing::warn;
 
-use super::catalog::{Catalog, CatalogTable, IS_OURS, Right, SchemaState, inspect, marked_count};
+use super::catalog::{Catalog, CatalogTable, IS_OURS, Right, SchemaState, inspect, inspect_with, marked_count};
 use super::database::Database;
+use super::direct::IS_DIRECT;
 use super::encoding::literal;
 use super::failure::{NO_PRIVILEGE, PostgresError, Remedy};
 use super::session::Session;
@@ -59,18 +59,18 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
     if database.is_dry_run {
         session.always_roll_back();
     }
-    let (timeout, commits) = (database.settings.set_up_timeout(), !database.is_only_read && !database.is_dry_run);
-    let is_direct = async { commits && session.is_direct(timeout).await };
-    // These share one round trip.
-    let (catalog, server, is_direct) =
-        join3(inspect(session, database), answer::server_of(session, timeout), is_direct).await;
-    let catalog = catalog?;
+    let [process, port] = session.process_and_port().await;
+    let others = [(&*answer::server_statement(), &[][..]), (IS_DIRECT, &[process.as_deref(), port.as_deref()])];
+    let (catalog, mut found) = inspect_with(session, database, &others).await?;
+    let server = answer::server_in(&found.remove(0)?)?;
+    // A user who may not find this out can still do all that works with a pooler.
+    let is_direct = found.remove(0).is_ok_and(|rows| !rows.is_empty());
     database.known().has_synchronous_names = catalog.has_synchronous_names;
     if !database.is_only_read {
         session.insist_on_writing();
     }
-    let table = find_or_create(session, database, catalog, server?).await?;
-    if is_direct {
+    let table = find_or_create(session, database, catalog, server).await?;
+    if is_direct && !database.is_only_read && !database.is_dry_run {
         session.use_directly();
     }
     Ok(table)

@@ -1,13 +1,18 @@
 //! The bytes of a connection, with or without TLS.
 
 use std::convert::Infallible;
-use std::future::{Ready, ready};
+use std::future::{self, Ready};
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::Semaphore;
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
+
+/// `ReadyForQuery` outside a transaction. No other response has these bytes, because no text has a zero byte.
+const IDLE: [u8; 6] = *b"Z\0\0\0\x05I";
 
 pub(super) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -15,15 +20,18 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
 /// Any kind of connection as one type, so that the program contains the library only once.
 pub(super) struct Wire {
-    pub(super) stream: Box<dyn ByteStream>,
-    pub(super) binding: Option<Vec<u8>>,
+    stream: Box<dyn ByteStream>,
+    binding: Option<Vec<u8>>,
     /// The local port, if it is TCP.
     pub(super) port: Option<u16>,
+    /// Gets a permit when the server reports that it is idle. The library hides that report, and returns an error before it.
+    pub(super) idle: Arc<Semaphore>,
+    last_read: [u8; IDLE.len()],
 }
 
 impl Wire {
-    pub(super) fn plain(stream: impl ByteStream + 'static) -> Self {
-        Self { stream: Box::new(stream), binding: None, port: None }
+    pub(super) fn new(stream: impl ByteStream + 'static, binding: Option<Vec<u8>>, port: Option<u16>) -> Self {
+        Self { stream: Box::new(stream), binding, port, idle: Arc::new(Semaphore::new(0)), last_read: [0; _] }
     }
 }
 
@@ -36,7 +44,7 @@ impl TlsConnect<Wire> for Established {
     type Future = Ready<Result<Wire, Infallible>>;
 
     fn connect(self, wire: Wire) -> Self::Future {
-        ready(Ok(wire))
+        future::ready(Ok(wire))
     }
 }
 
@@ -48,7 +56,16 @@ impl TlsStream for Wire {
 
 impl AsyncRead for Wire {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, into)
+        let before = into.filled().len();
+        ready!(Pin::new(&mut self.stream).poll_read(context, into))?;
+        for &byte in &into.filled()[before..] {
+            self.last_read.copy_within(1.., 0);
+            self.last_read[IDLE.len() - 1] = byte;
+            if self.last_read == IDLE && self.idle.available_permits() == 0 {
+                self.idle.add_permits(1);
+            }
+        }
+        Poll::Ready(Ok(()))
     }
 }
 
