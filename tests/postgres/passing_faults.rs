@@ -12,9 +12,7 @@ use crate::harness::{LockRun, bellwether, leading, lock, sidecar};
 #[test]
 fn waiters_outlast_a_synchronous_replica_server_that_is_away_and_say_why() -> Result<()> {
     let primary = Postgres::start()?;
-    let mut replica = primary.replica()?;
-    primary.sql("ALTER SYSTEM SET synchronous_standby_names = '*'; SELECT pg_reload_conf()")?;
-    primary.wait_until("SELECT count(*) = 1 FROM pg_stat_replication WHERE sync_state = 'sync'")?;
+    let mut replica = primary.slow_replica(Duration::ZERO)?;
     let sidecar = leading(sidecar("test", &primary.url()))?;
     let mut holder = LockRun::hold(&primary.url())?;
     let mut through_sidecar = bellwether();

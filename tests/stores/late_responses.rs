@@ -1,4 +1,5 @@
-//! Every response of the store is late. That costs time, but a leader lasts, a new sidecar leads, and commands run.
+//! Every response of the store is late, or every commit. That costs time, but a leader lasts, a new sidecar leads, and
+//! commands run.
 
 use std::process::Command;
 use std::thread;
@@ -67,6 +68,15 @@ impl Trial<'_> {
     }
 }
 
+/// Takes two free locks at the same moment, and waits for neither. Their claims may have to wait for each other's commit.
+fn two_locks_run(trial: &Trial, flags: &[&str]) -> Result<()> {
+    let run = |name| trial.runs(&["lock", name, "--wait=0s", "--election=two"], flags);
+    thread::scope(|scope| {
+        let other = scope.spawn(|| run("export"));
+        run("import").and(other.join().expect("it does not panic"))
+    })
+}
+
 /// Four renewals take longer than a lease.
 fn lasts(leader: &Sidecar) -> Result<()> {
     let renewals = || anyhow::Ok(leader.metric("bellwether_renewal_duration_seconds_count")?.unwrap_or_default());
@@ -133,6 +143,17 @@ mod slow {
     }
 
     #[tokio::test]
+    async fn slow_commits_of_postgres_stop_no_work() -> Result<()> {
+        let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let _replica = store.postgres()?.slow_replica(Duration::from_secs(3))?;
+        let trial = Trial { store: &store, delay: Duration::ZERO, lease_ttl: "15s", seconds: "0" };
+        two_locks_run(&trial, &store.arguments())?;
+        let failures = Trial { lease_ttl: "45s", ..trial }.failures()?;
+        ensure!(failures.is_empty(), "{}", failures.join("\n"));
+        Ok(())
+    }
+
+    #[tokio::test]
     async fn a_slow_etcd_stops_no_work() -> Result<()> {
         check(Lock::Etcd).await
     }
@@ -176,6 +197,17 @@ mod soak {
     #[tokio::test]
     async fn the_delays_of_an_api_server() -> Result<()> {
         check(Lock::Lease).await
+    }
+
+    #[tokio::test]
+    async fn the_commits_of_postgres() -> Result<()> {
+        let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let _replica = store.postgres()?.slow_replica(Duration::from_secs(3))?;
+        let trial = Trial { store: &store, delay: Duration::ZERO, lease_ttl: "15s", seconds: "20" };
+        two_locks_run(&trial, &store.arguments())?;
+        let failures = trial.failures()?;
+        ensure!(failures.is_empty(), "{}", failures.join("\n"));
+        Ok(())
     }
 
     #[tokio::test]

@@ -5,17 +5,19 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::failure::{NOT_PRIMARY, PostgresError};
-use super::server_settings::{AS_APPLICATION, COMMIT};
+use super::server_settings::{AS_APPLICATION, COMMIT, LOCK_WAIT};
 use crate::ids::Server;
 use crate::time::WallTime;
 use crate::timestamps::wall_time;
 
 /// The timeline is NULL on a server that accepts no writes. The name of the current WAL file shows a new timeline at
-/// once, but `pg_control_checkpoint()` only after the next checkpoint. The last column sets how to [`COMMIT`].
+/// once, but `pg_control_checkpoint()` only after the next checkpoint. The last columns set the
+/// [`LOCK_WAIT`], and how to [`COMMIT`].
 pub(super) const SERVER: &str = "WITH s AS MATERIALIZED (SELECT
   CASE WHEN NOT pg_is_in_recovery() AND current_setting('default_transaction_read_only') = 'off'
     THEN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint END AS timeline,
   pg_postmaster_start_time() AS started, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS clock,
+  set_config('lock_timeout', {lock_wait}, true) AS lock_wait,
   CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' THEN set_config('synchronous_commit', {commit}, true) END)";
 pub(super) const ANSWER: &str =
     "SELECT json_build_object('timeline', s.timeline, 'started', s.started, 'row', found.row)::text
@@ -48,7 +50,9 @@ impl<R: DeserializeOwned> Answer<R> {
 
 /// A statement that only names its server.
 pub(super) fn server_statement() -> String {
-    format!("{SERVER}, found AS (SELECT NULL::json AS row) {ANSWER}").replace(COMMIT, AS_APPLICATION)
+    format!("{SERVER}, found AS (SELECT NULL::json AS row) {ANSWER}")
+        .replace(COMMIT, AS_APPLICATION)
+        .replace(LOCK_WAIT, "NULL")
 }
 
 /// The primary that has answered that statement.

@@ -29,9 +29,6 @@ const COLUMNS: &str = "namespace, election, job, uid, timeline, server_started, 
 const NEW_ROW: &str = "$1, $2, $3, gen_random_uuid(), s.timeline, s.started";
 const IF_MISSING: &str = "ON CONFLICT (namespace, election, job) DO NOTHING";
 const WRITTEN_HERE: &str = "timeline = s.timeline, server_started = s.started";
-/// A condition that always holds. An application's transaction can lock a claim for long, and a call that waits for it
-/// takes a connection from the other names. The time is enough for a short transaction.
-const WAITS_BRIEFLY: &str = "set_config('lock_timeout', '50ms', true) <> ''";
 /// A condition that always holds. If the mark of a waiter is lost, only a notification is missing. If a release is lost,
 /// the slot has had no later claim, whose commit would have saved the release too. The audit of its process repeats it.
 const COMMITS_AT_ONCE: &str = "set_config('synchronous_commit', 'off', true) <> ''";
@@ -183,7 +180,7 @@ fn rewrite(slot: &Slot, version: Option<&Version>, claim: &Claim) -> Statement {
         "shared AS (SELECT FROM {TABLE} r, s WHERE {is_closed} AND r.version >= $9::bigint FOR SHARE OF r),
          raised AS (UPDATE {TABLE} r SET version = $9::bigint FROM s WHERE {is_closed} AND r.version < $9::bigint RETURNING 1)"
     );
-    let condition = format!("(SELECT count(*) FROM shared) + (SELECT count(*) FROM raised) > 0 AND {WAITS_BRIEFLY}");
+    let condition = "(SELECT count(*) FROM shared) + (SELECT count(*) FROM raised) > 0";
     let write = if version.is_some() {
         format!(
             "UPDATE {TABLE} r SET uid = gen_random_uuid(), version = r.version + 1, {WRITTEN_HERE}, record = $6::jsonb,
@@ -199,7 +196,7 @@ fn rewrite(slot: &Slot, version: Option<&Version>, claim: &Claim) -> Statement {
     let mut values = claim_values(slot, &claim.by);
     values.push(claim.token.0.to_string());
     values.extend(version.map(|version| version.uid.0.to_string()));
-    Statement::new(LOCKS, slot_job(slot), &write, values).after(&lock_server_row)
+    Statement::new(LOCKS, slot_job(slot), &write, values).after(&lock_server_row).waiting_briefly()
 }
 
 /// The answer is the holder if a waiter has marked the row or if it belongs to a group, and otherwise `true`.
@@ -207,10 +204,10 @@ fn delete(part: &'static str, job: String, version: &Version) -> Statement {
     let commit = if part == LOCKS { COMMITS_AT_ONCE } else { "true" };
     let delete = format!(
         "DELETE FROM {TABLE} r USING s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $6 AND r.version = $7::bigint
-           AND {WAITS_BRIEFLY} AND {commit}
+           AND {commit}
          RETURNING CASE WHEN r.record ?| '{{wanted,of,member}}' THEN to_json(coalesce(r.holder, '')) ELSE 'true' END AS row"
     );
-    Statement::new(part, job, &delete, vec![version.uid.0.to_string(), version.number.0.to_string()])
+    Statement::new(part, job, &delete, vec![version.uid.0.to_string(), version.number.0.to_string()]).waiting_briefly()
 }
 
 /// It finds each row by its key first. With a join, a table without statistics would be read whole.
@@ -221,11 +218,11 @@ fn delete_shards(name: &LockName, versions: String) -> Statement {
            SELECT own.ctid FROM s, jsonb_to_recordset($6::jsonb) v (index int, uid text, version bigint),
              LATERAL (SELECT r.ctid FROM ONLY {TABLE} r WHERE {IN_ELECTION} AND r.job = $3 || v.index
                AND r.uid::text = v.uid AND r.version = v.version LIMIT 1) own
-           WHERE {IS_SERVER} AND {WAITS_BRIEFLY} AND {COMMITS_AT_ONCE}))
+           WHERE {IS_SERVER} AND {COMMITS_AT_ONCE}))
            AND strpos($6, r.uid::text) > 0
          RETURNING json_build_object('job', r.job, 'holder', coalesce(r.holder, '')) AS row"
     );
-    Statement::new(LOCKS, job_prefix(name), &delete, vec![versions])
+    Statement::new(LOCKS, job_prefix(name), &delete, vec![versions]).waiting_briefly()
 }
 
 /// A waiter gets only claims that have the mark. One that is released before it can be marked is left out, because no

@@ -36,14 +36,15 @@ use crate::random::random;
 const EXTRA_IDLE_MAX: Duration = Duration::from_secs(5);
 /// A call waits this long for a busy connection before it opens another. A new one costs the server about as much time.
 const CONNECT_DELAY: Duration = Duration::from_millis(25);
+/// A command's call waits for this part of the attempt timeout. So only a slow server gets another connection.
+const SPARE_DELAY_DIVISOR: u32 = 4;
 
 pub(super) struct PostgresClaims {
     session: Link,
     /// A call takes the first link whose mutex is free. So the others connect only when calls overlap.
     pool: [(Mutex<()>, Link); LIMITS.calls_max],
-    /// A command has one name, so it needs no pool. Behind a pooler in session mode, commands that each needed a second
-    /// connection could wait for each other for ever.
-    uses_pool: bool,
+    /// `None` unless this is a command, which has one name and needs no pool. Its calls take turns on the session's link.
+    command_turn: Option<Mutex<()>>,
     listener: Listener,
     /// Where new members and the releases that others wait for are announced.
     channel: String,
@@ -54,10 +55,39 @@ impl PostgresClaims {
         Self {
             session: Link::new(database, LinkUse::Session),
             pool: std::array::from_fn(|_| (Mutex::new(()), Link::new(database, LinkUse::Locks))),
-            uses_pool: user != ClaimsUser::Command,
+            command_turn: (user == ClaimsUser::Command).then(Mutex::default),
             listener: Listener::new(&random().to_string()),
             channel: channel(&format!("{}{LOCKS}", database.election)),
         }
+    }
+
+    /// On a slow server, a renewal has no time to wait for another call. So a call that has to wait also tries a spare
+    /// link. It must not depend on that: behind a pooler in session mode, commands could wait for each other for ever.
+    async fn call_of_command(
+        &self,
+        turn: &Mutex<()>,
+        call: &Call<WithFailovers>,
+        timeout: Duration,
+    ) -> Result<Answer, Failure> {
+        let spare = &self.pool[0].1;
+        let connect_spare = || async {
+            sleep(timeout / SPARE_DELAY_DIVISOR).await;
+            // A new connection takes several slow round trips.
+            self.session.connector.current().is_some()
+                && spare.connector.connection(response_limit(timeout)).await.is_ok()
+        };
+        // No claim waits for these lists, so they have time for that.
+        let is_list = call.subject == Subject::Upkeep && !matches!(call.operation, Operation::RaiseEpoch(_));
+        if !(is_list && self.session.has_slow_writes(timeout) && connect_spare().await) {
+            tokio::select! {
+                biased;
+                _turn = turn.lock() => return self.carry_out(&self.session, call, timeout).await,
+                true = connect_spare() => {}
+            }
+        }
+        let result = self.carry_out(spare, call, timeout).await;
+        note_result(spare, &result);
+        result
     }
 
     /// Waits until a link is free. One without a connection counts only if `may_connect`.
@@ -95,12 +125,7 @@ impl PostgresClaims {
             (None, [call]) => self.carry_out(link, call, timeout).await.map(|answer| vec![answer]),
             (None, several) => self.write_shards(link, several, timeout).await,
         };
-        match result {
-            // Its address may lead to the session's server by now.
-            Err(Failure::OtherServer) => link.connector.disconnect(),
-            Err(Failure::Unavailable(_) | Failure::Refused(_)) => link.database.known().session_host = None,
-            Ok(_) => {}
-        }
+        note_result(link, &result);
         result
     }
 
@@ -200,6 +225,16 @@ impl PostgresClaims {
     }
 }
 
+/// For a link of the pool.
+fn note_result<T>(link: &Link, result: &Result<T, Failure>) {
+    match result {
+        // Its address may lead to the session's server by now.
+        Err(Failure::OtherServer) => link.connector.disconnect(),
+        Err(Failure::Unavailable(_) | Failure::Refused(_)) => link.database.known().session_host = None,
+        Ok(_) => {}
+    }
+}
+
 /// A claim has not changed the server row. That is a conflict only if somebody has just deleted the row.
 async fn check_counter(link: &Link, server: Server, uid: &str, timeout: Duration) -> Result<(), Failure> {
     let counter = Statement::read_row(LOCKS, SERVER_JOB.to_owned());
@@ -242,7 +277,10 @@ impl ClaimAccess for PostgresClaims {
 
     fn call(&self, call: Call<WithFailovers>, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         Box::pin(async move {
-            if self.uses_pool && call.subject != Subject::Session {
+            if let Some(turn) = &self.command_turn {
+                return self.call_of_command(turn, &call, timeout).await;
+            }
+            if call.subject != Subject::Session {
                 return Ok(self.call_in_pool(&[call], timeout).await?.swap_remove(0));
             }
             for (at, (_, link)) in self.pool.iter().enumerate() {
@@ -269,7 +307,7 @@ impl ClaimAccess for PostgresClaims {
     }
 
     fn watch(&self) -> Releases<'_> {
-        let link = if self.uses_pool { &self.pool[0].1 } else { &self.session };
+        let link = if self.command_turn.is_none() { &self.pool[0].1 } else { &self.session };
         let session = self.listener.listen(link, &self.channel);
         stream::once(session).flat_map(|session| stream::iter(session.ok()).flat_map(reports)).boxed()
     }

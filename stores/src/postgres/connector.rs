@@ -22,6 +22,11 @@ pub(super) const IDLE_MAX: Duration = Duration::from_secs(120);
 const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 /// While a host is silent and a call waits, the other hosts are asked again at least this often. One may have been promoted.
 const ASK_INTERVAL_MAX: Duration = Duration::from_millis(2500);
+/// How often a second try asks whether the server still works on the overdue request. Its response has this long to arrive.
+const WORK_INTERVAL: Duration = Duration::from_millis(250);
+/// A locked row is seldom the connection's fault, but a former primary can keep one for ever. So a connection that gets
+/// only lock timeouts is replaced after this many response limits: twice a minute with the default timings.
+const BLOCKED_LIMITS_MAX: u32 = 3;
 
 /// What a connection is for.
 #[derive(Clone, Copy, PartialEq, Eq, IntoStaticStr)]
@@ -59,8 +64,10 @@ struct State {
 struct InUse {
     primary: Arc<Primary>,
     last_response: Instant,
-    /// When the first request after that response was sent.
-    silent_since: Option<Instant>,
+    /// The response limit of the first request after that response.
+    respond_by: Option<Instant>,
+    /// Since when each response has been a lock timeout.
+    blocked_since: Option<Instant>,
 }
 
 impl Connector {
@@ -127,8 +134,8 @@ impl Connector {
     /// Callers that always leave before their request is overdue must not keep a dead connection in use.
     pub(super) fn on_request(self: &Arc<Self>, attempt_timeout: Duration) {
         let now = clock::now().boot;
-        let silent_since = self.state().current.as_mut().map(|it| *it.silent_since.get_or_insert(now));
-        if silent_since.is_some_and(|since| now.since(since) >= response_limit(attempt_timeout)) {
+        let limit = now.after(response_limit(attempt_timeout));
+        if self.state().current.as_mut().is_some_and(|it| now >= *it.respond_by.get_or_insert(limit)) {
             self.begin_second_try();
         }
     }
@@ -139,10 +146,13 @@ impl Connector {
     }
 
     /// A connection that responds before the second try stays.
-    pub(super) fn on_response(&self, primary: &Arc<Primary>) {
-        let mut state = self.state();
+    pub(super) fn on_response(&self, primary: &Arc<Primary>, is_blocked: bool, attempt_timeout: Duration) {
+        let (now, mut state) = (clock::now().boot, self.state());
         let Some(current) = state.current.as_mut().filter(|it| Arc::ptr_eq(&it.primary, primary)) else { return };
-        (current.last_response, current.silent_since) = (clock::now().boot, None);
+        (current.last_response, current.respond_by) = (now, None);
+        current.blocked_since = is_blocked.then(|| current.blocked_since.unwrap_or(now));
+        let blocked_max = response_limit(attempt_timeout).saturating_mul(BLOCKED_LIMITS_MAX);
+        state.current.take_if(|it| it.blocked_since.is_some_and(|since| now.since(since) >= blocked_max));
         state.search = None;
         if self.purpose == LinkUse::Session {
             self.database.known().session_host = Some(primary.host);
@@ -206,6 +216,11 @@ impl Connector {
             let of_task = Arc::clone(&search);
             let work = async move {
                 let found = of_task.run().await;
+                while let (Ok(new), Some(awaited)) = (&found, connector.upgrade().and_then(|it| it.awaited()))
+                    && new.session.sees_work_of(&awaited.session, ASK_INTERVAL_MAX).await
+                {
+                    sleep(WORK_INTERVAL).await;
+                }
                 Some(connector.upgrade()?.finish_search(found))
             };
             (search, Background::start(work))
@@ -213,6 +228,13 @@ impl Connector {
         search.ask_again(only);
         let result = task.result();
         Ok(async { result.await.flatten() })
+    }
+
+    /// The connection whose response may still come in time. A new one needs no commit, so it would overtake each slow
+    /// commit. It therefore takes this one's place only when the server is not working for this one.
+    fn awaited(&self) -> Option<Arc<Primary>> {
+        let (now, state) = (clock::now().boot, self.state());
+        state.current.as_ref().filter(|it| it.respond_by.is_none_or(|by| now < by)).map(|it| Arc::clone(&it.primary))
     }
 
     fn finish_search(&self, found: Result<Primary, PostgresError>) -> Connected {
@@ -227,8 +249,12 @@ impl Connector {
             LinkUse::Session | LinkUse::Locks => primary.session.send_only_ascii(),
         }
         (state.newest, state.host) = (Arc::downgrade(&primary), primary.host);
-        state.current =
-            Some(InUse { primary: Arc::clone(&primary), last_response: clock::now().boot, silent_since: None });
+        state.current = Some(InUse {
+            primary: Arc::clone(&primary),
+            last_response: clock::now().boot,
+            respond_by: None,
+            blocked_since: None,
+        });
         Ok(primary)
     }
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
-use tokio::time::timeout;
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::{sleep, timeout};
 
 use super::answer::Answer;
 use super::connector::{Connector, LinkUse};
@@ -20,6 +21,8 @@ use crate::patience::Patience;
 /// How long a notification may delay the response to a write. The server logs an error if a process exits with an open
 /// request.
 const ANNOUNCE_WAIT_MAX: Duration = Duration::from_millis(250);
+/// On a slow server, the next renewal is due when a write ends. It reaches the connection within this time.
+const RENEWAL_HEAD_START: Duration = Duration::from_millis(100);
 
 #[derive(Clone)]
 pub(super) struct Link {
@@ -27,12 +30,16 @@ pub(super) struct Link {
     pub(super) connector: Arc<Connector>,
     reads: Arc<Patience>,
     writes: Arc<Patience>,
+    /// Held during a write, and during a request that [yields to writes](Self::yield_to_writes).
+    writing: Arc<Mutex<()>>,
+    yielding: Arc<Mutex<()>>,
 }
 
 impl Link {
     pub(super) fn new(database: &Arc<Database>, purpose: LinkUse) -> Self {
         let connector = Connector::new(database, purpose);
-        Self { database: Arc::clone(database), connector, reads: Arc::default(), writes: Arc::default() }
+        let (reads, writes, writing, yielding) = Default::default();
+        Self { database: Arc::clone(database), connector, reads, writes, writing, yielding }
     }
 
     /// Runs a statement whose rows are [`Answer`]s. The time for its response counts from when there is a connection.
@@ -46,6 +53,7 @@ impl Link {
         let is_job = self.connector.purpose == LinkUse::Jobs;
         // Only a lost write of a job can make something happen twice.
         let commit = if is_job { ALWAYS_REPLICATED } else { AS_APPLICATION };
+        let _turn = if is_write { self.writing.try_lock().ok() } else { self.yield_to_writes(attempt_timeout).await };
         let primary = self.connector.connection(attempt_timeout).await?;
         let sql = sql.replacen(COMMIT, commit, 1).replace(TABLE, &primary.table.name);
         let request = async {
@@ -66,6 +74,7 @@ impl Link {
         payloads: &[String],
         attempt_timeout: Duration,
     ) -> Result<(), PostgresError> {
+        let _turn = self.yield_to_writes(attempt_timeout).await;
         let primary = self.connector.connection(attempt_timeout).await?;
         let request = primary.session.notify(channel, payloads, attempt_timeout);
         self.wait(&self.reads, &primary, request.boxed(), attempt_timeout).await
@@ -73,6 +82,24 @@ impl Link {
 
     pub(super) fn has_slow_writes(&self, attempt_timeout: Duration) -> bool {
         self.writes.is_slow(attempt_timeout)
+    }
+
+    /// Whether each request waits for the response to the one before it.
+    pub(super) fn is_pooled(&self) -> bool {
+        self.connector.current().is_some_and(|primary| !primary.session.is_direct())
+    }
+
+    /// A leader on a slow server has no time for two renewals in a row that wait for another request. So the other requests
+    /// go one at a time, and each lets the open write and the next one go first.
+    async fn yield_to_writes(&self, attempt_timeout: Duration) -> Option<MutexGuard<'_, ()>> {
+        let is_slow = self.reads.is_slow(attempt_timeout) || self.writes.is_slow(attempt_timeout);
+        if !(self.connector.purpose == LinkUse::Election && is_slow && self.is_pooled()) {
+            return None;
+        }
+        let turn = self.yielding.lock().await;
+        drop(self.writing.lock().await);
+        sleep(RENEWAL_HEAD_START).await;
+        Some(turn)
     }
 
     /// Notifies others of a write that has succeeded. They also read without a notification, so a failure does no harm.
@@ -100,7 +127,7 @@ impl Link {
                 connector.explain_silence(PostgresError::passing(silent.to_string()), Some(primary))
             })?;
         if result.as_ref().err().is_none_or(|failure| failure.code == LOCK_TIMEOUT) {
-            connector.on_response(primary);
+            connector.on_response(primary, result.is_err(), attempt_timeout);
         } else {
             connector.close(primary);
         }

@@ -171,9 +171,7 @@ impl Rows {
             return statement.check_not_dropped(&self.link, server, expected, timeout).await.map(|()| None);
         };
         // Behind a pooler the next renewal waits for the notification, and with a slow server it has no time for that.
-        let delays_renewal = row.holder.is_some()
-            && self.link.has_slow_writes(timeout)
-            && self.link.connector.current().is_some_and(|primary| !primary.session.is_direct());
+        let delays_renewal = row.holder.is_some() && self.link.has_slow_writes(timeout) && self.link.is_pooled();
         if let Some(channel) = self.channel.as_ref().filter(|_| !delays_renewal) {
             self.link.announce(channel, &[String::new()], timeout).await;
         }

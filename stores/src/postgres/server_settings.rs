@@ -38,6 +38,9 @@ pub(super) const ALWAYS_REPLICATED: &str = "'on'";
 pub(super) const AS_APPLICATION: &str = "CASE WHEN current_setting('synchronous_standby_names') <> '' \
     AND current_setting('synchronous_commit') IN ('off', 'local') THEN 'local' ELSE 'on' END";
 
+/// Stands for the time that a statement waits for a locked row.
+pub(super) const LOCK_WAIT: &str = "{lock_wait}";
+
 /// For a connection without a pooler.
 pub(super) fn for_connection(attempt_timeout: Duration) -> String {
     with_common(&DIRECT, attempt_timeout, false)
@@ -61,8 +64,8 @@ pub(super) fn for_notification(attempt_timeout: Duration) -> String {
     set(&[("lock_timeout", &lock_timeout), ("synchronous_commit", "'off'")], true)
 }
 
-/// A slow statement may run for as long as its client waits. A blocked one fails before it is overdue: otherwise each
-/// second try would leave one more statement behind the lock.
+/// A slow statement may run for as long as its client waits. One that meets a locked table fails before it is overdue, so
+/// the error names the cause. For a locked row, a statement sets its own [`LOCK_WAIT`].
 fn with_common(own: &[(&str, &str)], attempt_timeout: Duration, is_local: bool) -> String {
     let [statement, lock] = [response_limit(attempt_timeout), attempt_timeout / 2].map(millis);
     set(&[own, &COMMON, &[("statement_timeout", &statement), ("lock_timeout", &lock)]].concat(), is_local)
@@ -74,6 +77,6 @@ fn set(settings: &[(&str, &str)], is_local: bool) -> String {
 }
 
 /// The server takes 0 for no limit, and refuses more than 31 bits.
-fn millis(limit: Duration) -> String {
+pub(super) fn millis(limit: Duration) -> String {
     format!("'{}'", i32::try_from(limit.as_millis()).unwrap_or(i32::MAX).max(1))
 }

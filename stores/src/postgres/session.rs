@@ -10,15 +10,20 @@ use tokio_postgres::types::{ToSql, Type};
 
 use super::direct::{self, Direct};
 use super::encoding::{Encoding, literal};
-use super::failure::{LOCK_TIMEOUT, PostgresError, Remedy, UNTRANSLATABLE, WAITS_FOR_REPLICA};
+use super::failure::{LOCK_TIMEOUT, PostgresError, Remedy, UNTRANSLATABLE, WAITS_FOR_REPLICA, within};
 use super::pipeline::Pipeline;
 use super::server_settings;
+use crate::random::random;
 
 const READ_ONLY: &str = "READ ONLY";
 /// A commit that waits for a replica server keeps its locks, also after its client has gone. Usually it waits for
 /// milliseconds.
 const WAITING_COMMITS: &str = "SELECT '' FROM pg_stat_activity \
     WHERE wait_event = 'SyncRep' AND query_start < now() - interval '200 ms' LIMIT 1";
+
+/// Has a row while the server works on a statement with the label `$1`, or on its commit.
+const AT_WORK: &str = "SELECT '' FROM pg_stat_activity \
+    WHERE state = 'active' AND starts_with(query, $1) AND wait_event_type IS DISTINCT FROM 'Client'";
 
 /// The parameters of a statement. All are text, and the statement converts them.
 pub(super) type Values<'a> = &'a [Option<&'a str>];
@@ -34,6 +39,8 @@ pub(super) struct Session {
     access: &'static str,
     /// The statement that ends a transaction.
     ending: &'static str,
+    /// A comment that begins each statement. Behind a pooler nothing else tells the server whose statement it is.
+    label: String,
     pub(super) has_tls: bool,
     /// The local port, if it is TCP.
     port: Option<u16>,
@@ -49,6 +56,7 @@ impl Session {
             pipeline,
             access: "",
             ending: "COMMIT",
+            label: format!("/* bellwether {:016x} */ ", random()),
             has_tls,
             port,
             direct: None,
@@ -94,6 +102,11 @@ impl Session {
         self.direct.is_some()
     }
 
+    /// Whether this session's server is working on a request of `other`. A user who may not find that out gets `false`.
+    pub(super) async fn sees_work_of(&self, other: &Self, limit: Duration) -> bool {
+        within(limit, self.run(AT_WORK, &[Some(&other.label)], limit)).await.is_ok_and(|rows| !rows.is_empty())
+    }
+
     /// Runs one statement in a transaction of its own, and returns its first column after the commit.
     pub(super) async fn run(&self, sql: &str, values: Values<'_>, attempt_timeout: Duration) -> Column {
         self.run_all(&[(sql, values)], attempt_timeout).await?.swap_remove(0)
@@ -130,6 +143,7 @@ impl Session {
         let queries = join_all(statements.iter().map(|&(sql, values)| async move {
             let values: Vec<_> = values.iter().map(|value| value.map(|text| encoding.encode(text))).collect();
             let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
+            let sql = &format!("{}{sql}", self.label);
             match &self.direct {
                 Some(direct) => direct.query(client, sql, &values, attempt_timeout).await,
                 None => client.query_typed(sql, &values).await,
@@ -141,7 +155,8 @@ impl Session {
             }
             let settings = server_settings::for_transaction(attempt_timeout, self.access == READ_ONLY);
             let begin = format!("BEGIN ISOLATION LEVEL READ COMMITTED {}; {settings}", self.access);
-            Ok(try_join3(client.batch_execute(&begin), queries.map(Ok), client.batch_execute(self.ending)).await?.1)
+            let end = format!("{}{}", self.label, self.ending);
+            Ok(try_join3(client.batch_execute(&begin), queries.map(Ok), client.batch_execute(&end)).await?.1)
         };
         let decode = |row: &Row| Ok(encoding.decode(row.try_get(0)?));
         let results = self.pipeline.send(requests.boxed()).await?.into_iter();

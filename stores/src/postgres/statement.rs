@@ -4,12 +4,14 @@
 
 use std::time::Duration;
 
+use bellwether_core::response_time::response_limit;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::answer::{ANSWER, SERVER};
 use super::failure::{PostgresError, TABLE};
 use super::link::Link;
+use super::server_settings::{LOCK_WAIT, millis};
 use crate::ids::Server;
 use crate::records::Version;
 use crate::timestamps::timestamp;
@@ -23,6 +25,10 @@ pub(super) const IS_DROPPED: &str = "the table has dropped a write without an er
 pub(super) const NEXT_VERSION: &str = "greatest(r.version + 1,
   (((r.version >> 42) + greatest(s.timeline - r.timeline, 0)) << 42) + s.clock)";
 
+/// An application's transaction can lock a claim for long, and a call that waits for it takes a connection from the other
+/// names. This time is enough for a short transaction.
+const BRIEF_WAIT: Duration = Duration::from_millis(50);
+
 pub(super) struct Statement {
     /// What follows the election's name in `$2`.
     part: &'static str,
@@ -31,6 +37,7 @@ pub(super) struct Statement {
     queries: String,
     /// The parameters from `$6` on.
     values: Vec<Option<String>>,
+    waits_briefly: bool,
 }
 
 /// The row that the condition of a write names.
@@ -53,7 +60,12 @@ impl Statement {
     }
 
     pub(super) fn with_nulls(part: &'static str, job: String, found: &str, values: Vec<Option<String>>) -> Self {
-        Self { part, job, queries: format!("found AS ({found})"), values }
+        Self { part, job, queries: format!("found AS ({found})"), values, waits_briefly: false }
+    }
+
+    /// It waits for a locked row only for the [`BRIEF_WAIT`].
+    pub(super) fn waiting_briefly(self) -> Self {
+        Self { waits_briefly: true, ..self }
     }
 
     pub(super) fn after(self, queries: &str) -> Self {
@@ -75,7 +87,10 @@ impl Statement {
         let name = format!("{}{}", election.name, self.part);
         let key = [&election.namespace, &name, &self.job, &timeline, &started].map(|value| Some(value.as_str()));
         let values: Vec<_> = key.into_iter().chain(self.values.iter().map(Option::as_deref)).collect();
-        let answers = link.run(&format!("{SERVER}, {} {ANSWER}", self.queries), &values, timeout).await?;
+        // Another process keeps a row locked until its commit ends. That commit may be as slow as the one of this statement.
+        let wait = if self.waits_briefly { BRIEF_WAIT } else { response_limit(timeout) / 2 };
+        let sql = format!("{}, {} {ANSWER}", SERVER.replace(LOCK_WAIT, &millis(wait)), self.queries);
+        let answers = link.run(&sql, &values, timeout).await?;
         let answered = answers.first().map(|answer| answer.server);
         let answered = answered.ok_or_else(|| PostgresError::passing("the answer does not name its server"))?;
         Ok((answered, answers.into_iter().filter_map(|answer| answer.row).collect()))

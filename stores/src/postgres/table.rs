@@ -240,6 +240,7 @@ async fn replica_warning(session: &Session, database: &Database) -> Option<Strin
 }
 
 /// Two processes may want to create a table in different schemas. They take turns, and the second finds the first's.
+/// The first one's commit may be slow, so only the statement's own time limit ends that wait.
 async fn create(session: &Session, database: &Database, catalog: &Catalog) -> Result<(), PostgresError> {
     let Some(schema) = &catalog.schema else {
         let why = "the user may use no schema of its search_path; grant it USAGE on one, or name one with ?schema= in the URL";
@@ -264,7 +265,7 @@ async fn create(session: &Session, database: &Database, catalog: &Catalog) -> Re
         format!("{} <> {}", marked_count(), catalog.marked_count)
     };
     let block = format!(
-        "BEGIN PERFORM pg_advisory_xact_lock({CREATION_LOCK});
+        "BEGIN PERFORM set_config('lock_timeout', '0', true); PERFORM pg_advisory_xact_lock({CREATION_LOCK});
          IF {is_overtaken} THEN RAISE duplicate_table USING MESSAGE = 'another process has just created a table bellwether'; END IF;
          {} END",
         sql.replace("CREATE TABLE IF NOT EXISTS", "CREATE TABLE")

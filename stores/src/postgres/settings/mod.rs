@@ -28,7 +28,7 @@ const WITH_PRIMARY: &[&str] =
 const NAME_BYTES_MAX: usize = 63;
 /// psql waits for ever, but by default the server ends a login after this time. A connection that hangs blocks no newer one.
 const CONNECT_TIMEOUT_DEFAULT: Duration = Duration::from_mins(1);
-/// A statement waits half of this for a lock, which is enough for another process to create the table.
+/// A statement waits half of this for a locked table, so the error comes long before the `connect_timeout`.
 const SET_UP_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 
 flags! {

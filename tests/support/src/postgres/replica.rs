@@ -1,11 +1,13 @@
 //! A replica server with asynchronous replication.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
 use super::{DATABASE, Postgres};
 use crate::Proxy;
+use crate::proxy::{Direction, Flow};
 use crate::tools::run_command;
 
 const REPLICATION_USER: &str = "replicator";
@@ -23,6 +25,18 @@ impl Postgres {
         ))?;
         let mut replica = Self::without_data()?;
         replica.follow(self)?;
+        Ok(replica)
+    }
+
+    /// Starts a synchronous replica server whose confirmations are late, so each commit of this server takes `delay`.
+    ///
+    /// # Errors
+    /// When it does not start, with its log.
+    pub fn slow_replica(&self, delay: Duration) -> Result<Self> {
+        let replica = self.replica()?;
+        self.sql("ALTER SYSTEM SET synchronous_standby_names = '*'; SELECT pg_reload_conf()")?;
+        self.wait_until("SELECT count(*) = 1 FROM pg_stat_replication WHERE sync_state = 'sync'")?;
+        replica.replication.as_ref().context("it has no primary")?.set(Direction::ToServer, Flow::Delay(delay));
         Ok(replica)
     }
 
