@@ -69,6 +69,8 @@ impl PostgresClaims {
         call: &Call<WithFailovers>,
         timeout: Duration,
     ) -> Result<Answer, Failure> {
+        // In an outage, the calls that wait share each login.
+        self.session.connector.connection(timeout).await?;
         let spare = &self.pool[0].1;
         let connect_spare = || async {
             sleep(timeout / SPARE_DELAY_DIVISOR).await;

@@ -1,7 +1,7 @@
 //! The row of the election. One connection carries the calls, and a second one listens for changes.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -15,13 +15,17 @@ use super::listener::{Listener, channel};
 use super::record::{read_record, record_json};
 use super::rows::{Change, Rows};
 use crate::election::{
-    Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordNote, RecordSpec,
+    Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordNote, RecordSpec, SharedRecord,
 };
 use crate::ids::{Revision, WatchId};
 use crate::record_lock::{RecordAccess, Reports};
 
 pub(super) struct ElectionRow {
     rows: Rows,
+    /// Where each write is announced.
+    channel: String,
+    /// The holder and the note of the last write, if the response to its notification was late.
+    announced_late: Mutex<Option<(Option<Holder>, RecordNote)>>,
     listener: Listener,
     /// The highest count that a read has shown.
     most_failovers: AtomicI64,
@@ -30,11 +34,24 @@ pub(super) struct ElectionRow {
 impl ElectionRow {
     pub(super) fn new(database: &Arc<Database>, me: &Holder) -> Self {
         let election = &database.election;
-        let rows = Rows {
-            link: Link::new(database, LinkUse::Election),
-            channel: Some(channel(&format!("{}/{}", election.namespace, election.name))),
-        };
-        Self { rows, listener: Listener::new(me.as_str()), most_failovers: AtomicI64::new(0) }
+        Self {
+            rows: Rows { link: Link::new(database, LinkUse::Election) },
+            channel: channel(&format!("{}/{}", election.namespace, election.name)),
+            announced_late: Mutex::default(),
+            listener: Listener::new(me.as_str()),
+            most_failovers: AtomicI64::new(0),
+        }
+    }
+
+    /// Behind a pooler the next renewal waits for the notification, and on a slow server it has no time for that. So a
+    /// renewal that changes nothing else gets none there. Standbys read when they miss one.
+    async fn announce(&self, written: &SharedRecord, timeout: Duration) {
+        let (link, late) = (&self.rows.link, || self.announced_late.lock().unwrap_or_else(PoisonError::into_inner));
+        let news = Some((written.spec.holder.clone(), RecordNote { lease_change: None, ..written.note.clone() }));
+        if *late() != news || !link.is_pooled() || !link.has_slow_writes(timeout) {
+            let is_late = link.announce(&self.channel, &[String::new()], timeout).await;
+            *late() = news.filter(|_| is_late);
+        }
     }
 
     /// Fails just before the core reports an overdue call, so that the log shows what each host has said. The search goes
@@ -78,7 +95,9 @@ impl ElectionRow {
             }
         };
         let conflict = || RecordError::new(RecordErrorKind::Conflict, "the row or the server has changed");
-        Ok(RecordAnswer::Written(read_record(&written.ok_or_else(conflict)?)?))
+        let written = read_record(&written.ok_or_else(conflict)?)?;
+        self.announce(&written, timeout).await;
+        Ok(RecordAnswer::Written(written))
     }
 }
 
@@ -100,8 +119,7 @@ impl RecordAccess for ElectionRow {
         reports: &'a Reports,
     ) -> BoxFuture<'a, Result<(), RecordError>> {
         Box::pin(async move {
-            let channel = self.rows.channel.as_deref().unwrap_or_default();
-            let listening = self.listener.listen(&self.rows.link, channel).await?;
+            let listening = self.listener.listen(&self.rows.link, &self.channel).await?;
             loop {
                 reports.tell(RecordEvent::Notified { watch }).await;
                 listening.session.notified().await?;

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_core::response_time::response_limit;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, MutexGuard, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::answer::Answer;
@@ -18,8 +20,8 @@ use super::server_settings::{ALWAYS_REPLICATED, AS_APPLICATION, COMMIT};
 use super::session::Values;
 use crate::patience::Patience;
 
-/// How long a notification may delay the response to a write. The server logs an error if a process exits with an open
-/// request.
+/// How long a notification may delay the response to a write. It is sent in any case, but the server logs an error if a
+/// process exits with an open request.
 const ANNOUNCE_WAIT_MAX: Duration = Duration::from_millis(250);
 /// On a slow server, the next renewal is due when a write ends. It reaches the connection within this time.
 const RENEWAL_HEAD_START: Duration = Duration::from_millis(100);
@@ -33,13 +35,15 @@ pub(super) struct Link {
     /// Held during a write, and during a request that [yields to writes](Self::yield_to_writes).
     writing: Arc<Mutex<()>>,
     yielding: Arc<Mutex<()>>,
+    /// A notification may have to wait for its turn after its caller has gone. Each ends by the response limit.
+    announcing: Arc<Mutex<JoinSet<()>>>,
 }
 
 impl Link {
     pub(super) fn new(database: &Arc<Database>, purpose: LinkUse) -> Self {
         let connector = Connector::new(database, purpose);
-        let (reads, writes, writing, yielding) = Default::default();
-        Self { database: Arc::clone(database), connector, reads, writes, writing, yielding }
+        let (reads, writes, writing, yielding, announcing) = Default::default();
+        Self { database: Arc::clone(database), connector, reads, writes, writing, yielding, announcing }
     }
 
     /// Runs a statement whose rows are [`Answer`]s. The time for its response counts from when there is a connection.
@@ -103,13 +107,19 @@ impl Link {
     }
 
     /// Notifies others of a write that has succeeded. They also read without a notification, so a failure does no harm.
-    pub(super) async fn announce(&self, channel: &str, payloads: &[String], attempt_timeout: Duration) {
-        if !payloads.is_empty()
-            && let Some(primary) = self.connector.current()
-        {
-            let wait = ANNOUNCE_WAIT_MAX.min(attempt_timeout / 10);
-            timeout(wait, primary.session.notify(channel, payloads, attempt_timeout)).await.ok();
-        }
+    /// Returns whether the response is late.
+    pub(super) async fn announce(&self, channel: &str, payloads: &[String], attempt_timeout: Duration) -> bool {
+        let Some(primary) = self.connector.current().filter(|_| !payloads.is_empty()) else { return false };
+        let (channel, payloads, (done, is_done)) = (channel.to_owned(), payloads.to_vec(), oneshot::channel());
+        let mut tasks = self.announcing.lock().await;
+        while tasks.try_join_next().is_some() {}
+        tasks.spawn(async move {
+            let notify = primary.session.notify(&channel, &payloads, attempt_timeout);
+            timeout(response_limit(attempt_timeout), notify).await.ok();
+            done.send(()).ok();
+        });
+        drop(tasks);
+        timeout(ANNOUNCE_WAIT_MAX.min(attempt_timeout / 10), is_done).await.is_err()
     }
 
     async fn wait<T>(

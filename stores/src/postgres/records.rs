@@ -19,7 +19,7 @@ pub(super) struct RecordRows(Rows);
 
 impl RecordRows {
     pub(super) fn new(database: &Arc<Database>) -> Self {
-        Self(Rows { link: Link::new(database, LinkUse::Jobs), channel: None })
+        Self(Rows { link: Link::new(database, LinkUse::Jobs) })
     }
 }
 

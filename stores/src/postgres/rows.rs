@@ -75,8 +75,6 @@ pub(super) struct Change<'a> {
 /// The rows of one election. `job` is empty for the election itself.
 pub(super) struct Rows {
     pub(super) link: Link,
-    /// Where to announce each write. Only an election has a channel.
-    pub(super) channel: Option<String>,
 }
 
 impl Rows {
@@ -167,15 +165,10 @@ impl Rows {
         if written.as_ref().is_some_and(|row| row.is_conflict) {
             return Ok(None);
         }
-        let Some(row) = written else {
-            return statement.check_not_dropped(&self.link, server, expected, timeout).await.map(|()| None);
-        };
-        // Behind a pooler the next renewal waits for the notification, and with a slow server it has no time for that.
-        let delays_renewal = row.holder.is_some() && self.link.has_slow_writes(timeout) && self.link.is_pooled();
-        if let Some(channel) = self.channel.as_ref().filter(|_| !delays_renewal) {
-            self.link.announce(channel, &[String::new()], timeout).await;
+        if written.is_none() {
+            statement.check_not_dropped(&self.link, server, expected, timeout).await?;
         }
-        Ok(Some(row))
+        Ok(written)
     }
 
     /// Returns whether the row had this version.

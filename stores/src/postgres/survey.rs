@@ -24,7 +24,7 @@ pub(super) struct RowSurveyor {
 impl RowSurveyor {
     pub(super) fn new(database: &Database, timeout: Duration) -> Self {
         let link = Link::new(&Arc::new(database.only_to_read()), LinkUse::Election);
-        Self { rows: Rows { link, channel: None }, timeout }
+        Self { rows: Rows { link }, timeout }
     }
 }
 
