@@ -9,6 +9,9 @@ use std::time::Duration;
 use crate::protections::Protection;
 use crate::timings::Timings;
 
+/// Ends the message about a request that a second try has overtaken. The store works, so the request is worth repeating.
+pub const OVERTAKEN: &str = ", but a second try got through";
+
 /// When a request is given up although nothing has overtaken it. With the default timings this is 10 s, and a renewal
 /// that takes longer than 7 s comes too late anyway.
 pub fn response_limit(attempt_timeout: Duration) -> Duration {

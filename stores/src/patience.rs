@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bellwether_core::response_time::{ResponseTime, response_limit};
+use bellwether_core::response_time::{OVERTAKEN, ResponseTime, response_limit};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::sleep;
@@ -22,7 +22,10 @@ pub(crate) struct Patience(Mutex<ResponseTime>);
 
 /// The request was given up. The store may still carry it out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct NoResponse(Duration);
+pub(crate) struct NoResponse {
+    waited: Duration,
+    is_overtaken: bool,
+}
 
 impl Patience {
     /// Waits for `request`, which is sent only once. While it is overdue, `second_try` looks for another way to the
@@ -42,11 +45,11 @@ impl Patience {
                 self.last().note(clock::now().boot.since(sent));
                 Ok(response)
             }
-            () = sleep(limit) => Err(NoResponse(limit)),
+            () = sleep(limit) => Err(NoResponse { waited: limit, is_overtaken: false }),
             () = get_through(overdue_after, attempt_timeout, second_try) => {
                 // The store may be slow for this kind of request alone, so the next one gets more time.
                 self.last().note(overdue_after);
-                Err(NoResponse(overdue_after))
+                Err(NoResponse { waited: overdue_after, is_overtaken: true })
             }
         }
     }
@@ -86,10 +89,7 @@ async fn get_through<Try: Future<Output = bool>>(
 
 impl fmt::Display for NoResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "no answer within {}",
-            HumanDuration(Duration::new(self.0.as_secs(), self.0.subsec_millis() * 1_000_000))
-        )
+        let waited = HumanDuration(Duration::new(self.waited.as_secs(), self.waited.subsec_millis() * 1_000_000));
+        write!(f, "no answer within {waited}{}", if self.is_overtaken { OVERTAKEN } else { "" })
     }
 }

@@ -8,6 +8,7 @@ use super::messages::{Grant, REPLY_TIMEOUT, Reply, RequestKind};
 use super::unknown_reason::STORE_IS_SLOW;
 use crate::command::{ActionOf, CommandAction, CommandEnd, CommandMachine, MaxRun, StopTimes, TIMED_OUT};
 use crate::ids::Revision;
+use crate::response_time::OVERTAKEN;
 use crate::time::{ClockReading, Instant, Until};
 
 /// A sidecar keeps the lock of a killed `bellwether lock` for this long. The default lease can promise nearly as much.
@@ -164,8 +165,7 @@ impl LockCommand {
     fn on_reply_to_take(&mut self, now: ClockReading, sent: ClockReading, mut taking: Taking, reply: CommandReply) {
         let is_over = taking.deadline.is_some_and(|at| now.boot >= at);
         let has_patience = taking.deadline.is_some_and(|at| now.boot < at.after(SLOW_STORE_MAX));
-        let awaits_store =
-            has_patience && matches!(&reply, CommandReply::Unknown(why, _) if why.contains(STORE_IS_SLOW));
+        let awaits_store = has_patience && matches!(&reply, CommandReply::Unknown(why, _) if is_only_slow(why));
         let short_since = taking.short_since.take().unwrap_or(now.boot);
         let (why, ends_in) = match reply {
             CommandReply::Granted(grant) if grant.valid_for < VALID_FOR_START => {
@@ -204,7 +204,7 @@ impl LockCommand {
         }
         let unknown_for = now.boot.since(*taking.unknown_since.get_or_insert(sent.boot));
         // A slow start that succeeds is not worth a mail from cron.
-        let warn_after = if why.contains(STORE_IS_SLOW) { SLOW_STORE_MAX / 2 } else { WARN_AFTER };
+        let warn_after = if is_only_slow(&why) { SLOW_STORE_MAX / 2 } else { WARN_AFTER };
         if ends_in.is_some() {
             self.tell_wait(&mut taking, why);
         } else if unknown_for >= warn_after && self.is_news(now.boot, &why) {
@@ -333,6 +333,11 @@ impl CommandMachine for LockCommand {
     }
 }
 
+/// A second try needs no commit, so it can overtake a claim that only waits for one.
+fn is_only_slow(why: &str) -> bool {
+    why.contains(STORE_IS_SLOW) || why.contains(OVERTAKEN)
+}
+
 fn why_too_short(valid_for: Duration) -> String {
     format!(
         "the answer was valid for only {}ms, and a command needs {}ms; unless the store is slow, raise the sidecar's \
@@ -395,9 +400,10 @@ mod tests {
 
     #[test]
     fn a_slow_store_is_awaited_beyond_the_wait_until_it_fails_or_a_minute_has_passed() {
-        for (millis, why) in [(11_000, "connection refused"), (60_000, STORE_IS_SLOW)] {
+        for (first, millis, why) in [(OVERTAKEN, 11_000, "connection refused"), (STORE_IS_SLOW, 60_000, STORE_IS_SLOW)]
+        {
             let mut command = LockCommand::new(at(0), 1, Some(Duration::ZERO), None);
-            let again = answer(&mut command, 3000, CommandReply::Unknown(STORE_IS_SLOW.into(), None));
+            let again = answer(&mut command, 3000, CommandReply::Unknown(first.into(), None));
             assert!(matches!(again, Some(CommandAction::Ask(RequestKind::Take { .. }))), "{again:?}");
             let last = answer(&mut command, millis, CommandReply::Unknown(why.into(), None));
             assert_eq!(last, Some(CommandAction::Ask(RequestKind::Release)));
