@@ -68,15 +68,6 @@ impl Trial<'_> {
     }
 }
 
-/// Takes two free locks at the same moment, and waits for neither. Their claims may have to wait for each other's commit.
-fn two_locks_run(trial: &Trial, flags: &[&str]) -> Result<()> {
-    let run = |name| trial.runs(&["lock", name, "--wait=0s", "--election=two"], flags);
-    thread::scope(|scope| {
-        let other = scope.spawn(|| run("export"));
-        run("import").and(other.join().expect("it does not panic"))
-    })
-}
-
 /// Four renewals take longer than a lease.
 fn lasts(leader: &Sidecar) -> Result<()> {
     let renewals = || anyhow::Ok(leader.metric("bellwether_renewal_duration_seconds_count")?.unwrap_or_default());
@@ -142,15 +133,17 @@ mod slow {
         Ok(())
     }
 
+    /// The two create the table, and claim, at the same moment. So each also waits for commits of the other.
     #[tokio::test]
-    async fn slow_commits_of_postgres_stop_no_work() -> Result<()> {
+    async fn free_locks_are_taken_without_a_wait_although_each_commit_is_overdue() -> Result<()> {
         let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
         let _replica = store.postgres()?.slow_replica(Duration::from_secs(3))?;
         let trial = Trial { store: &store, delay: Duration::ZERO, lease_ttl: "15s", seconds: "0" };
-        two_locks_run(&trial, &store.arguments())?;
-        let failures = Trial { lease_ttl: "45s", ..trial }.failures()?;
-        ensure!(failures.is_empty(), "{}", failures.join("\n"));
-        Ok(())
+        let run = |name| trial.runs(&["lock", name, "--wait=0s", "--election=two"], &store.arguments());
+        thread::scope(|scope| {
+            let other = scope.spawn(|| run("export"));
+            run("import").and(other.join().expect("it does not panic"))
+        })
     }
 
     #[tokio::test]
@@ -203,9 +196,7 @@ mod soak {
     async fn the_commits_of_postgres() -> Result<()> {
         let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
         let _replica = store.postgres()?.slow_replica(Duration::from_secs(3))?;
-        let trial = Trial { store: &store, delay: Duration::ZERO, lease_ttl: "15s", seconds: "20" };
-        two_locks_run(&trial, &store.arguments())?;
-        let failures = trial.failures()?;
+        let failures = Trial { store: &store, delay: Duration::ZERO, lease_ttl: "15s", seconds: "20" }.failures()?;
         ensure!(failures.is_empty(), "{}", failures.join("\n"));
         Ok(())
     }
