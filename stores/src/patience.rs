@@ -38,7 +38,7 @@ impl Patience {
         second_try: impl FnMut() -> Try,
     ) -> Result<T, NoResponse> {
         let sent = clock::now().boot;
-        let (overdue_after, limit) = (self.last().overdue_after(attempt_timeout), response_limit(attempt_timeout));
+        let (overdue_after, limit) = (self.overdue_after(attempt_timeout), response_limit(attempt_timeout));
         tokio::select! {
             biased;
             response = request => {
@@ -52,6 +52,10 @@ impl Patience {
                 Err(NoResponse { waited: overdue_after, is_overtaken: true })
             }
         }
+    }
+
+    pub(crate) fn overdue_after(&self, attempt_timeout: Duration) -> Duration {
+        self.last().overdue_after(attempt_timeout)
     }
 
     /// Whether the last response has taken so long that the next one may well be overdue.

@@ -24,8 +24,8 @@ pub(super) struct ElectionRow {
     rows: Rows,
     /// Where each write is announced.
     channel: String,
-    /// The holder and the note of the last write, if the response to its notification was late.
-    announced_late: Mutex<Option<(Option<Holder>, RecordNote)>>,
+    /// The holder and the note of this process's last write.
+    last_written: Mutex<Option<(Option<Holder>, RecordNote)>>,
     listener: Listener,
     /// The highest count that a read has shown.
     most_failovers: AtomicI64,
@@ -37,20 +37,23 @@ impl ElectionRow {
         Self {
             rows: Rows { link: Link::new(database, LinkUse::Election) },
             channel: channel(&format!("{}/{}", election.namespace, election.name)),
-            announced_late: Mutex::default(),
+            last_written: Mutex::default(),
             listener: Listener::new(me.as_str()),
             most_failovers: AtomicI64::new(0),
         }
     }
 
-    /// Behind a pooler the next renewal waits for the notification, and on a slow server it has no time for that. So a
+    /// Behind a pooler the next renewal waits for the notification, and on a slow server it has little time for that. So a
     /// renewal that changes nothing else gets none there. Standbys read when they miss one.
     async fn announce(&self, written: &SharedRecord, timeout: Duration) {
-        let (link, late) = (&self.rows.link, || self.announced_late.lock().unwrap_or_else(PoisonError::into_inner));
-        let news = Some((written.spec.holder.clone(), RecordNote { lease_change: None, ..written.note.clone() }));
-        if *late() != news || !link.is_pooled() || !link.has_slow_writes(timeout) {
-            let is_late = link.announce(&self.channel, &[String::new()], timeout).await;
-            *late() = news.filter(|_| is_late);
+        let (link, holder) = (&self.rows.link, &written.spec.holder);
+        let news = (holder.clone(), RecordNote { lease_change: None, ..written.note.clone() });
+        let before = self.last_written.lock().unwrap_or_else(PoisonError::into_inner).replace(news.clone());
+        let has_little_time = holder.is_some() && link.is_pooled() && link.has_slow_writes(timeout);
+        if !has_little_time {
+            link.announce(&self.channel, &[String::new()], timeout).await;
+        } else if before != Some(news) {
+            drop(link.announce(&self.channel, &[String::new()], timeout));
         }
     }
 

@@ -1,14 +1,15 @@
 //! Sends requests to the primary, and waits for their responses. Concurrent calls share one connection.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use bellwether_core::response_time::response_limit;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
-use tokio::sync::{Mutex, MutexGuard, oneshot};
+use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 use tokio::task::JoinSet;
+use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
 use super::answer::Answer;
@@ -31,19 +32,25 @@ pub(super) struct Link {
     pub(super) database: Arc<Database>,
     pub(super) connector: Arc<Connector>,
     reads: Arc<Patience>,
-    writes: Arc<Patience>,
-    /// Held during a write, and during a request that [yields to writes](Self::yield_to_writes).
-    writing: Arc<Mutex<()>>,
-    yielding: Arc<Mutex<()>>,
-    /// A notification may have to wait for its turn after its caller has gone. Each ends by the response limit.
-    announcing: Arc<Mutex<JoinSet<()>>>,
+    writes: Arc<Writes>,
+    /// A notification may have to wait for its turn after its caller has gone.
+    announcing: Arc<std::sync::Mutex<JoinSet<Result<(), Elapsed>>>>,
+}
+
+#[derive(Default)]
+struct Writes {
+    patience: Patience,
+    /// Held during a write.
+    open: Mutex<()>,
+    /// Held by the request that has [yielded to writes](yield_to_writes).
+    others: Arc<Mutex<()>>,
 }
 
 impl Link {
     pub(super) fn new(database: &Arc<Database>, purpose: LinkUse) -> Self {
         let connector = Connector::new(database, purpose);
-        let (reads, writes, writing, yielding, announcing) = Default::default();
-        Self { database: Arc::clone(database), connector, reads, writes, writing, yielding, announcing }
+        let (reads, writes, announcing) = Default::default();
+        Self { database: Arc::clone(database), connector, reads, writes, announcing }
     }
 
     /// Runs a statement whose rows are [`Answer`]s. The time for its response counts from when there is a connection.
@@ -57,7 +64,8 @@ impl Link {
         let is_job = self.connector.purpose == LinkUse::Jobs;
         // Only a lost write of a job can make something happen twice.
         let commit = if is_job { ALWAYS_REPLICATED } else { AS_APPLICATION };
-        let _turn = if is_write { self.writing.try_lock().ok() } else { self.yield_to_writes(attempt_timeout).await };
+        let _open = is_write.then(|| self.writes.open.try_lock());
+        let _turn = yield_to_writes(self.turns().filter(|_| !is_write), attempt_timeout).await;
         let primary = self.connector.connection(attempt_timeout).await?;
         let sql = sql.replacen(COMMIT, commit, 1).replace(TABLE, &primary.table.name);
         let request = async {
@@ -68,7 +76,13 @@ impl Link {
             }
             rows.iter().map(|row| Answer::parse(row)?.ok_or_else(|| PostgresError::passing(NOT_PRIMARY))).collect()
         };
-        self.wait(if is_write { &self.writes } else { &self.reads }, &primary, request.boxed(), attempt_timeout).await
+        self.wait(
+            if is_write { &self.writes.patience } else { &self.reads },
+            &primary,
+            request.boxed(),
+            attempt_timeout,
+        )
+        .await
     }
 
     /// Returns when the server has passed the notifications on.
@@ -78,14 +92,14 @@ impl Link {
         payloads: &[String],
         attempt_timeout: Duration,
     ) -> Result<(), PostgresError> {
-        let _turn = self.yield_to_writes(attempt_timeout).await;
+        let _turn = yield_to_writes(self.turns(), attempt_timeout).await;
         let primary = self.connector.connection(attempt_timeout).await?;
         let request = primary.session.notify(channel, payloads, attempt_timeout);
         self.wait(&self.reads, &primary, request.boxed(), attempt_timeout).await
     }
 
     pub(super) fn has_slow_writes(&self, attempt_timeout: Duration) -> bool {
-        self.writes.is_slow(attempt_timeout)
+        self.writes.patience.is_slow(attempt_timeout)
     }
 
     /// Whether each request waits for the response to the one before it.
@@ -93,33 +107,38 @@ impl Link {
         self.connector.current().is_some_and(|primary| !primary.session.is_direct())
     }
 
-    /// A leader on a slow server has no time for two renewals in a row that wait for another request. So the other requests
-    /// go one at a time, and each lets the open write and the next one go first.
-    async fn yield_to_writes(&self, attempt_timeout: Duration) -> Option<MutexGuard<'_, ()>> {
-        let is_slow = self.reads.is_slow(attempt_timeout) || self.writes.is_slow(attempt_timeout);
-        if !(self.connector.purpose == LinkUse::Election && is_slow && self.is_pooled()) {
-            return None;
+    /// Notifies others of a write that has succeeded. They also read without a notification, so a failure does no harm.
+    /// The caller need not wait for the result.
+    pub(super) fn announce(
+        &self,
+        channel: &str,
+        payloads: &[String],
+        attempt_timeout: Duration,
+    ) -> impl Future<Output = ()> + use<> {
+        let (done, is_done) = oneshot::channel::<()>();
+        if let Some(primary) = self.connector.current().filter(|_| !payloads.is_empty()) {
+            let (turns, channel, payloads) = (self.turns(), channel.to_owned(), payloads.to_vec());
+            let overdue_after = self.writes.patience.overdue_after(attempt_timeout);
+            let mut tasks = self.announcing.lock().unwrap_or_else(PoisonError::into_inner);
+            while tasks.try_join_next().is_some() {}
+            // One limit is for the turn, and one for the response.
+            tasks.spawn(timeout(response_limit(attempt_timeout).saturating_mul(2), async move {
+                let turn = yield_to_writes(turns, attempt_timeout).await;
+                let mut notify = primary.session.notify(&channel, &payloads, attempt_timeout).boxed();
+                // It has no second try, so on a dead connection it must not hold up the reads, which have one.
+                if timeout(overdue_after, &mut notify).await.is_err() {
+                    drop(turn);
+                    notify.await.ok();
+                }
+                drop(done);
+            }));
         }
-        let turn = self.yielding.lock().await;
-        drop(self.writing.lock().await);
-        sleep(RENEWAL_HEAD_START).await;
-        Some(turn)
+        timeout(ANNOUNCE_WAIT_MAX.min(attempt_timeout / 10), is_done).map(drop)
     }
 
-    /// Notifies others of a write that has succeeded. They also read without a notification, so a failure does no harm.
-    /// Returns whether the response is late.
-    pub(super) async fn announce(&self, channel: &str, payloads: &[String], attempt_timeout: Duration) -> bool {
-        let Some(primary) = self.connector.current().filter(|_| !payloads.is_empty()) else { return false };
-        let (channel, payloads, (done, is_done)) = (channel.to_owned(), payloads.to_vec(), oneshot::channel());
-        let mut tasks = self.announcing.lock().await;
-        while tasks.try_join_next().is_some() {}
-        tasks.spawn(async move {
-            let notify = primary.session.notify(&channel, &payloads, attempt_timeout);
-            timeout(response_limit(attempt_timeout), notify).await.ok();
-            done.send(()).ok();
-        });
-        drop(tasks);
-        timeout(ANNOUNCE_WAIT_MAX.min(attempt_timeout / 10), is_done).await.is_err()
+    /// `None`: no renewal of a leader can wait for another request of this link.
+    fn turns(&self) -> Option<Arc<Writes>> {
+        (self.connector.purpose == LinkUse::Election && self.is_pooled()).then(|| Arc::clone(&self.writes))
     }
 
     async fn wait<T>(
@@ -143,4 +162,16 @@ impl Link {
         }
         result.map_err(|failure| connector.fail(primary.host, failure))
     }
+}
+
+/// A leader on a slow server has no time for two renewals in a row that wait for another request. So the other requests go
+/// one at a time, and each lets the open write and the next one go first.
+async fn yield_to_writes(writes: Option<Arc<Writes>>, attempt_timeout: Duration) -> Option<OwnedMutexGuard<()>> {
+    let writes = writes?;
+    let turn = Arc::clone(&writes.others).lock_owned().await;
+    drop(writes.open.lock().await);
+    if writes.patience.is_slow(attempt_timeout) {
+        sleep(RENEWAL_HEAD_START).await;
+    }
+    Some(turn)
 }
