@@ -1,4 +1,5 @@
-//! When a connection on which requests keep failing is replaced. The rule is the same for all stores.
+//! When a connection on which requests keep failing is replaced. The adapters of etcd and of the API server use
+//! this rule. That of PostgreSQL leaves a connection at its first error.
 //!
 //! A proxy, or one member of a store, can keep a connection open that will never work again. Its errors look like those
 //! of a store that is down for everybody, so the rule does not ask what an error says.

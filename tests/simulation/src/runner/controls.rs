@@ -103,7 +103,6 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Postgres, Core(Protection::NoLateResponses), Slow, 0..200),
     trial(Etcd, Core(Protection::NoNewConnection), Slow, 0..200),
     trial(Lease, Core(Protection::NoNewConnection), Slow, 0..200),
-    trial(Postgres, Core(Protection::NoNewConnection), Slow, 0..200),
     trial(Etcd, Core(Protection::NoRenewalInDrain), Drains, 0..200),
     trial(Lease, Core(Protection::NoRenewalInDrain), Drains, 0..200),
     trial(Etcd, Core(Protection::NoPromiseInDrain), Drains, 0..200),

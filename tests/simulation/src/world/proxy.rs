@@ -1,5 +1,6 @@
 //! A proxy between the candidates and the store. While it has no server it refuses each request, and a connection that
-//! was opened before the server has returned never works again.
+//! was opened before the server has returned never works again. The real adapter of PostgreSQL replaces its
+//! connection sooner than the modelled one.
 
 use std::collections::BTreeMap;
 
