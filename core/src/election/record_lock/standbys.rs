@@ -147,6 +147,10 @@ impl RecordLock {
             note.successor.as_mut().filter(|_| self.accept_at().is_some_and(|at| now.boot >= at))
         {
             successor.has_accepted = true;
+            // The leader may have chosen it by an outdated entry, and decides by the one that comes with the acceptance.
+            for entry in note.standbys.iter_mut().filter(|it| it.identity == self.settings.identity) {
+                entry.readiness = self.link.directive.readiness;
+            }
         } else if let Some(standbys) = self.wanted_standbys() {
             note.standbys = standbys;
         } else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Event, Holder, NotedStandby, NotedTerm, PodCondition, Readiness, SILENT_KUBELET_TIMEOUT, Settings,
+    Event, Holder, NotedStandby, NotedSuccessor, NotedTerm, PodCondition, Readiness, SILENT_KUBELET_TIMEOUT, Settings,
 };
 use bellwether_core::ids::{Epoch, Identity, Nonce, PodRevision, Priority, Revision};
 
@@ -131,6 +131,18 @@ fn a_jobs_pod_does_not_correct_its_entry_for_a_leader_that_may_drop_the_mark_aga
         stage.live(SECOND);
         assert_eq!(stage.api.object().note.standbys[0].readiness, written);
     }
+}
+
+#[test]
+fn a_jobs_pod_corrects_its_entry_when_it_accepts_a_handover() {
+    let mut stage = joined("new", PodCondition::NotReady, &[]);
+    stage.event(Event::PodLife { ends_by: None, is_of_job: true });
+    let invited = NotedSuccessor { identity: Identity::new(ME), has_accepted: false };
+    stage.api.edit(|object| object.note.successor = Some(invited));
+    stage.live(SECOND);
+    let note = &stage.api.object().note;
+    assert!(note.successor.as_ref().is_some_and(|it| it.has_accepted));
+    assert_eq!(note.standbys[0].readiness, Readiness::OfJob);
 }
 
 #[test]
