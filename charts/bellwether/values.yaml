@@ -541,8 +541,9 @@ terminationGracePeriodSeconds: null
 exec:
   # -- Name of the container whose program runs only on the leader, under `bellwether exec`. The container must set `command`
   container: ""
-  # -- Which processes get SIGTERM first in a planned stop: the program's process `group`, or only the program (`mixed`). Default: `mixed`, or `group` if the drain timeout is 4s or less
-  # Use `group` for a shell script that traps SIGTERM, but does not pass it on to its program.
+  # -- Which processes get SIGTERM first in a planned stop: only the program (`mixed`), or its process `group`. Default: `mixed`
+  # With a drain timeout of 4s or less, the default is `group`. Also use `group` for a shell script that traps SIGTERM, but does not
+  # pass it on to its program.
   killMode: ""
   # -- Whether the leader restarts a program that has exited: `never`, `on-failure` or `always`. Default: `never`
   # With `never`, another replica takes over, and Kubernetes restarts the container as a standby.
