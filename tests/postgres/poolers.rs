@@ -129,3 +129,28 @@ fn a_connection_is_replaced_whatever_error_its_statements_keep_getting() -> Resu
     }
     Ok(())
 }
+
+/// The statements that wait behind the first start share a transaction, which a locked row makes fail.
+#[test]
+fn a_locked_row_of_one_job_costs_no_other_job_its_run() -> Result<()> {
+    let server = Postgres::start()?;
+    let leader = Sidecar::start_leader(&sidecar("a", &Pooler::start(server.address())?.url))?.0;
+    let post = |job: u8| {
+        let path = format!("/once/{job}?every=1h&run=11111111-1111-4111-8111-11111111111{job}");
+        anyhow::Ok(leader.request("POST", &path, &[])?.status)
+    };
+    server.sql(
+        "CREATE FUNCTION locked() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.1);
+           IF NEW.job = ''5'' THEN RAISE lock_not_available; END IF; RETURN NEW; END';
+         CREATE TRIGGER locked BEFORE INSERT ON bellwether FOR EACH ROW EXECUTE FUNCTION locked()",
+    )?;
+    wait_for("the first job", || Ok(post(0)? == 200))?;
+    thread::scope(|scope| {
+        let locked = scope.spawn(|| post(5));
+        let others = [1, 2, 3, 4, 6].map(|job| scope.spawn(move || wait_for("a job", || Ok(post(job)? == 200))));
+        ensure!(locked.join().expect("no panic")? == 503);
+        others.into_iter().try_for_each(|it| it.join().expect("no panic"))
+    })?;
+    assert_eq!(server.sql("SELECT string_agg(job, '' ORDER BY job) FROM bellwether")?, "012346");
+    Ok(())
+}

@@ -9,7 +9,8 @@ use serde_json::json;
 use super::claim_rows::{SERVER_JOB, job_prefix, server_json, session_job, slot_job};
 use super::failure::TABLE;
 use super::parts::{EPOCH, LOCKS, SESSIONS};
-use super::statement::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement};
+use super::server_settings::millis;
+use super::statement::{BRIEF_WAIT, IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement};
 use crate::claim_access::WithFailovers;
 use crate::formats::claim::{claim_json, session_json};
 use crate::ids::{Epoch, Server};
@@ -180,7 +181,11 @@ fn rewrite(slot: &Slot, version: Option<&Version>, claim: &Claim) -> Statement {
         "shared AS (SELECT FROM {TABLE} r, s WHERE {is_closed} AND r.version >= $9::bigint FOR SHARE OF r),
          raised AS (UPDATE {TABLE} r SET version = $9::bigint FROM s WHERE {is_closed} AND r.version < $9::bigint RETURNING 1)"
     );
-    let condition = "(SELECT count(*) FROM shared) + (SELECT count(*) FROM raised) > 0";
+    // Only the claim's own row gets the brief wait, because other holders lock the server row until their commits end.
+    let condition = format!(
+        "(SELECT count(*) FROM shared) + (SELECT count(*) FROM raised) > 0 AND set_config('lock_timeout', {}, true) <> ''",
+        millis(BRIEF_WAIT)
+    );
     let write = if version.is_some() {
         format!(
             "UPDATE {TABLE} r SET uid = gen_random_uuid(), version = r.version + 1, {WRITTEN_HERE}, record = $6::jsonb,
@@ -196,7 +201,7 @@ fn rewrite(slot: &Slot, version: Option<&Version>, claim: &Claim) -> Statement {
     let mut values = claim_values(slot, &claim.by);
     values.push(claim.token.0.to_string());
     values.extend(version.map(|version| version.uid.0.to_string()));
-    Statement::new(LOCKS, slot_job(slot), &write, values).after(&lock_server_row).waiting_briefly()
+    Statement::new(LOCKS, slot_job(slot), &write, values).after(&lock_server_row)
 }
 
 /// The answer is the holder if a waiter has marked the row or if it belongs to a group, and otherwise `true`.

@@ -38,6 +38,8 @@ const EXTRA_IDLE_MAX: Duration = Duration::from_secs(5);
 const CONNECT_DELAY: Duration = Duration::from_millis(25);
 /// A command's call waits for this part of the attempt timeout. So only a slow server gets another connection.
 const SPARE_DELAY_DIVISOR: u32 = 4;
+/// On a slow server, that connection serves some renewals of the default lease, and a new one would come too late for them.
+const SPARE_IDLE_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct PostgresClaims {
     session: Link,
@@ -72,6 +74,7 @@ impl PostgresClaims {
         // In an outage, the calls that wait share each login.
         self.session.connector.connection(timeout).await?;
         let spare = &self.pool[0].1;
+        spare.connector.close_if_idle(SPARE_IDLE_MAX);
         let connect_spare = || async {
             sleep(timeout / SPARE_DELAY_DIVISOR).await;
             // A new connection takes several slow round trips.
@@ -175,7 +178,7 @@ impl PostgresClaims {
                 (_claim, Some(row)) => answer(operation, server, std::slice::from_ref(row))?,
             });
         }
-        link.announce(&self.channel, &payloads, timeout).await;
+        link.announce(&self.channel, &payloads, true, timeout).await;
         // What drops one delete drops them all, so one read is enough.
         if let (release @ Operation::Release(_, version), true) = (&calls[0].operation, payloads.is_empty()) {
             Statement::of(release).check_not_dropped(link, server, Expected::of(version), timeout).await?;
@@ -222,7 +225,7 @@ impl PostgresClaims {
             }
             _ => {}
         }
-        link.announce(&self.channel, payload.as_slice(), timeout).await;
+        link.announce(&self.channel, payload.as_slice(), true, timeout).await;
         answer(operation, server, &found)
     }
 }

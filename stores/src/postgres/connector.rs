@@ -22,8 +22,8 @@ pub(super) const IDLE_MAX: Duration = Duration::from_secs(120);
 const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 /// While a host is silent and a call waits, the other hosts are asked again at least this often. One may have been promoted.
 const ASK_INTERVAL_MAX: Duration = Duration::from_millis(2500);
-/// How often a second try asks whether the server still works on the overdue request. Its response has this long to arrive.
-const WORK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often a second try begins anew while the server works on the overdue request. Another server may have been promoted.
+const WORK_INTERVAL: Duration = Duration::from_secs(1);
 /// A locked row is seldom the connection's fault, but a former primary can keep one for ever. So a connection that gets
 /// only lock timeouts is replaced after this many response limits: twice a minute with the default timings.
 const BLOCKED_LIMITS_MAX: u32 = 3;
@@ -215,11 +215,13 @@ impl Connector {
             let (search, connector) = (Arc::new(Search::new(&self.database, only)), Arc::downgrade(self));
             let of_task = Arc::clone(&search);
             let work = async move {
-                let found = of_task.run().await;
+                let mut found = of_task.run().await;
                 while let (Ok(new), Some(awaited)) = (&found, connector.upgrade().and_then(|it| it.awaited()))
                     && new.session.sees_work_of(&awaited.session, ASK_INTERVAL_MAX).await
                 {
+                    drop(found);
                     sleep(WORK_INTERVAL).await;
+                    found = of_task.run().await;
                 }
                 Some(connector.upgrade()?.finish_search(found))
             };

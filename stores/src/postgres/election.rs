@@ -43,17 +43,17 @@ impl ElectionRow {
         }
     }
 
-    /// Behind a pooler the next renewal waits for the notification, and on a slow server it has little time for that. So a
-    /// renewal that changes nothing else gets none there. Standbys read when they miss one.
+    /// Behind a pooler the next renewal waits for the notification, and on a distant server it has little time for that. So a
+    /// renewal that changes nothing else gets none there. Listed standbys read when they miss one.
     async fn announce(&self, written: &SharedRecord, timeout: Duration) {
         let (link, holder) = (&self.rows.link, &written.spec.holder);
         let news = (holder.clone(), RecordNote { lease_change: None, ..written.note.clone() });
         let before = self.last_written.lock().unwrap_or_else(PoisonError::into_inner).replace(news.clone());
-        let has_little_time = holder.is_some() && link.is_pooled() && link.has_slow_writes(timeout);
+        let has_little_time = holder.is_some() && link.is_pooled() && link.is_far_away(timeout);
         if !has_little_time {
-            link.announce(&self.channel, &[String::new()], timeout).await;
+            link.announce(&self.channel, &[String::new()], holder.is_none(), timeout).await;
         } else if before != Some(news) {
-            drop(link.announce(&self.channel, &[String::new()], timeout));
+            drop(link.announce(&self.channel, &[String::new()], false, timeout));
         }
     }
 

@@ -1,5 +1,6 @@
 //! Sends requests to the primary, and waits for their responses. Concurrent calls share one connection.
 
+use std::future::pending;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ use super::server_settings::{ALWAYS_REPLICATED, AS_APPLICATION, COMMIT};
 use super::session::Values;
 use crate::patience::Patience;
 
-/// How long a notification may delay the response to a write. It is sent in any case, but the server logs an error if a
-/// process exits with an open request.
+/// How long a notification may delay the response to a write. The server logs an error if a process exits with an open
+/// request.
 const ANNOUNCE_WAIT_MAX: Duration = Duration::from_millis(250);
 /// On a slow server, the next renewal is due when a write ends. It reaches the connection within this time.
 const RENEWAL_HEAD_START: Duration = Duration::from_millis(100);
@@ -69,7 +70,11 @@ impl Link {
         let primary = self.connector.connection(attempt_timeout).await?;
         let sql = sql.replacen(COMMIT, commit, 1).replace(TABLE, &primary.table.name);
         let request = async {
-            let rows = primary.session.run(&sql, values, attempt_timeout).await?;
+            let rows = if is_job && !primary.session.is_direct() {
+                primary.batches.run(&primary, &sql, values, attempt_timeout).await?
+            } else {
+                primary.session.run(&sql, values, attempt_timeout).await?
+            };
             // Jobs take the server of the latest response for the primary, so a former one must not respond later.
             if is_job && self.connector.is_replaced(&primary) {
                 return Err(PostgresError::passing("the response came after its connection had been replaced"));
@@ -102,36 +107,49 @@ impl Link {
         self.writes.patience.is_slow(attempt_timeout)
     }
 
+    /// Whether each round trip is overdue, also one without a commit.
+    pub(super) fn is_far_away(&self, attempt_timeout: Duration) -> bool {
+        [&self.writes.patience, &*self.reads].iter().all(|it| it.is_slow(attempt_timeout.saturating_mul(3) / 2))
+    }
+
     /// Whether each request waits for the response to the one before it.
     pub(super) fn is_pooled(&self) -> bool {
         self.connector.current().is_some_and(|primary| !primary.session.is_direct())
     }
 
     /// Notifies others of a write that has succeeded. They also read without a notification, so a failure does no harm.
-    /// The caller need not wait for the result.
+    /// The caller need not wait for the result. A process may exit after a release, so that one waits for no other request.
     pub(super) fn announce(
         &self,
         channel: &str,
         payloads: &[String],
+        is_release: bool,
         attempt_timeout: Duration,
     ) -> impl Future<Output = ()> + use<> {
         let (done, is_done) = oneshot::channel::<()>();
         if let Some(primary) = self.connector.current().filter(|_| !payloads.is_empty()) {
-            let (turns, channel, payloads) = (self.turns(), channel.to_owned(), payloads.to_vec());
-            let overdue_after = self.writes.patience.overdue_after(attempt_timeout);
-            let mut tasks = self.announcing.lock().unwrap_or_else(PoisonError::into_inner);
-            while tasks.try_join_next().is_some() {}
+            let (turns, channel, payloads) =
+                (self.turns().filter(|_| !is_release), channel.to_owned(), payloads.to_vec());
+            let (overdue_after, reads) = (self.writes.patience.overdue_after(attempt_timeout), Arc::clone(&self.reads));
             // One limit is for the turn, and one for the response.
-            tasks.spawn(timeout(response_limit(attempt_timeout).saturating_mul(2), async move {
+            let mut work = timeout(response_limit(attempt_timeout).saturating_mul(2), async move {
                 let turn = yield_to_writes(turns, attempt_timeout).await;
-                let mut notify = primary.session.notify(&channel, &payloads, attempt_timeout).boxed();
+                let notify = primary.session.notify(&channel, &payloads, attempt_timeout);
+                let mut notify = reads.wait(attempt_timeout, notify, pending).boxed();
                 // It has no second try, so on a dead connection it must not hold up the reads, which have one.
                 if timeout(overdue_after, &mut notify).await.is_err() {
                     drop(turn);
                     notify.await.ok();
                 }
                 drop(done);
-            }));
+            })
+            .boxed();
+            // The first poll sends it, before a request that has waited for the write can take the connection.
+            if (&mut work).now_or_never().is_none() {
+                let mut tasks = self.announcing.lock().unwrap_or_else(PoisonError::into_inner);
+                while tasks.try_join_next().is_some() {}
+                tasks.spawn(work);
+            }
         }
         timeout(ANNOUNCE_WAIT_MAX.min(attempt_timeout / 10), is_done).map(drop)
     }

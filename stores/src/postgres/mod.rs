@@ -2,6 +2,7 @@
 
 mod answer;
 mod background;
+mod batch;
 mod catalog;
 mod certificate;
 mod check;

@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use super::batch::{Batches, SessionOwner};
 use super::database::Database;
 use super::failure::PostgresError;
 use super::login::login;
@@ -38,9 +39,16 @@ pub(super) struct Primary {
     /// Its position in the settings.
     pub(super) host: usize,
     pub(super) session: Session,
+    pub(super) batches: Batches,
     pub(super) table: Table,
     /// Another host that accepts writes, and is not the same server.
     pub(super) rival: Option<usize>,
+}
+
+impl SessionOwner for Primary {
+    fn session(&self) -> &Session {
+        &self.session
+    }
 }
 
 impl Primary {
@@ -187,7 +195,10 @@ async fn connect(
                 let mut session = login.open(address.as_ref()).await?;
                 let table = table::prepare(&mut session, database).await?;
                 database.rotation.on_accepted();
-                Ok((Primary { host, session, table, rival: None }, clock::now().boot.since(began)))
+                Ok((
+                    Primary { host, session, batches: Batches::default(), table, rival: None },
+                    clock::now().boot.since(began),
+                ))
             }
             .boxed()
         };

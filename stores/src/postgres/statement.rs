@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::answer::{ANSWER, SERVER};
+use super::connector::LinkUse;
 use super::failure::{PostgresError, TABLE};
 use super::link::Link;
 use super::server_settings::{LOCK_WAIT, millis};
@@ -27,7 +28,7 @@ pub(super) const NEXT_VERSION: &str = "greatest(r.version + 1,
 
 /// An application's transaction can lock a claim for long, and a call that waits for it takes a connection from the other
 /// names. This time is enough for a short transaction.
-const BRIEF_WAIT: Duration = Duration::from_millis(50);
+pub(super) const BRIEF_WAIT: Duration = Duration::from_millis(50);
 
 pub(super) struct Statement {
     /// What follows the election's name in `$2`.
@@ -68,6 +69,18 @@ impl Statement {
         Self { waits_briefly: true, ..self }
     }
 
+    /// Another process keeps a row locked until its commit ends, which may be slow. But the renewals of other jobs wait
+    /// behind a job's statement, so it waits that long only if commits are known to be slow.
+    fn lock_wait(&self, link: &Link, timeout: Duration) -> Duration {
+        if self.waits_briefly {
+            BRIEF_WAIT
+        } else if link.connector.purpose == LinkUse::Jobs && !link.has_slow_writes(timeout) {
+            timeout / 2
+        } else {
+            response_limit(timeout) / 2
+        }
+    }
+
     pub(super) fn after(self, queries: &str) -> Self {
         Self { queries: format!("{queries}, {}", self.queries), ..self }
     }
@@ -87,9 +100,8 @@ impl Statement {
         let name = format!("{}{}", election.name, self.part);
         let key = [&election.namespace, &name, &self.job, &timeline, &started].map(|value| Some(value.as_str()));
         let values: Vec<_> = key.into_iter().chain(self.values.iter().map(Option::as_deref)).collect();
-        // Another process keeps a row locked until its commit ends. That commit may be as slow as the one of this statement.
-        let wait = if self.waits_briefly { BRIEF_WAIT } else { response_limit(timeout) / 2 };
-        let sql = format!("{}, {} {ANSWER}", SERVER.replace(LOCK_WAIT, &millis(wait)), self.queries);
+        let sql =
+            format!("{}, {} {ANSWER}", SERVER.replace(LOCK_WAIT, &millis(self.lock_wait(link, timeout))), self.queries);
         let answers = link.run(&sql, &values, timeout).await?;
         let answered = answers.first().map(|answer| answer.server);
         let answered = answered.ok_or_else(|| PostgresError::passing("the answer does not name its server"))?;

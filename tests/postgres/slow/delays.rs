@@ -99,3 +99,60 @@ fn a_former_primary_is_not_chosen_because_it_is_a_little_less_slow() -> Result<(
     assert!(line.contains(&ways[1].address().to_string()), "{line}");
     Ok(())
 }
+
+/// These depend on what fits into the default lease.
+mod soak {
+    use std::thread;
+
+    use support::Process;
+
+    use super::*;
+    use crate::harness::bellwether;
+
+    /// The proxy counts as a pooler, so the connection of jobs carries only one transaction a second.
+    #[test]
+    fn jobs_behind_a_slow_pooler_do_not_wait_for_each_other() -> Result<()> {
+        let server = Postgres::start()?;
+        let way = Proxy::start(server.address())?;
+        let sidecar = leading(sidecar("a", &url_of(&[way.address()])))?;
+        let start = |job| {
+            let mut once = bellwether();
+            once.args([
+                "once",
+                &format!("job-{job}"),
+                "--every=1h",
+                "--take-over",
+                &format!("--api={}", sidecar.http()),
+            ]);
+            once.args(["--", "sh", "-c", "test $BELLWETHER_START = 1 && sleep 45"]);
+            Process::spawn(once)
+        };
+        let mut jobs: Vec<_> = (0..12).map(start).collect::<Result<_>>()?;
+        server.wait_until("SELECT count(*) = 12 FROM bellwether WHERE job <> ''")?;
+        way.set(Direction::ToClient, Flow::Delay(Duration::from_secs(1)));
+        // These start all at once, while the others run.
+        for job in 12..30 {
+            jobs.push(start(job)?);
+        }
+        for mut job in jobs {
+            assert!(job.wait_exit()?.success());
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn a_leader_whose_commit_waits_finds_a_server_that_is_promoted_meanwhile() -> Result<()> {
+        let primary = Postgres::start()?;
+        let mut replica = primary.slow_replica(Duration::ZERO)?;
+        let (leader, term) = Sidecar::start_leader(&sidecar("a", &url_of(&[primary.address(), replica.address()])))?;
+        wait_for_writes(&primary, 1)?;
+        replica.cut_replication()?;
+        primary.wait_until("SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'SyncRep'")?;
+        // The second try has then seen the old primary at work.
+        thread::sleep(Duration::from_secs(3));
+        replica.promote()?;
+        wait_for_writes(&replica, 2)?;
+        assert_eq!(leader.wait_until_leading()?, term);
+        Ok(())
+    }
+}
