@@ -351,7 +351,7 @@ impl Work {
                 }
             }
             RunEvent::Left(report) if report.fate == LeftoverFate::Interrupted && active.is_draining() => {
-                let advice = "if they should finish, raise --drain-timeout; otherwise make the command stop them";
+                let advice = "if they should finish, raise --drain-timeout; otherwise make the command stop them, or change --kill-mode from mixed to group";
                 warn!("{part} {}; {advice}", report.words());
             }
             RunEvent::Left(report) => warn!("{part} {}", report.words()),

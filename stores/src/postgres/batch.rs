@@ -7,16 +7,26 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, WeakShared};
 
-use super::failure::PostgresError;
-use super::session::{Column, Session, Values};
+use super::failure::{PostgresError, WAITS_FOR_REPLICA};
+use super::session::{Column, Session};
 
 /// A batch keeps its rows locked until its last statement has ended. So many take some tens of milliseconds.
 const STATEMENTS_MAX: usize = 128;
+/// The namespace, the election and the job.
+const KEY_VALUES: usize = 3;
 
-/// The first column of each statement, in the order of their arrival. `None`: one has failed, so all were rolled back.
-type Results = Result<Option<Arc<[Vec<String>]>>, PostgresError>;
-/// The values and the text of each statement. `None` when the batch has been sent.
-type Statements = Arc<Mutex<Option<Vec<(Vec<Option<String>>, String)>>>>;
+/// One for each statement, in the order of their arrival.
+type Results = Result<Arc<[Column]>, PostgresError>;
+/// `None` when the batch has been sent.
+type Unsent = Arc<Mutex<Option<Vec<JobStatement>>>>;
+
+/// It locks at most one row, whose key is in its first values.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct JobStatement {
+    pub(super) sql: String,
+    pub(super) values: Vec<Option<String>>,
+    pub(super) is_write: bool,
+}
 
 /// What keeps a session open.
 pub(super) trait SessionOwner: Send + Sync + 'static {
@@ -33,65 +43,77 @@ pub(super) struct Batches {
 
 /// Each of its callers drives it, so any of them may leave.
 struct Batch {
-    statements: Statements,
+    statements: Unsent,
     results: WeakShared<BoxFuture<'static, Results>>,
 }
 
 impl Batches {
-    /// Runs a statement that locks at most one row, whose key is in its first values.
     pub(super) async fn run(
         &self,
         owner: &Arc<impl SessionOwner>,
-        sql: &str,
-        values: Values<'_>,
+        statement: JobStatement,
         timeout: Duration,
     ) -> Column {
-        let statement = (values.iter().map(|value| value.map(str::to_owned)).collect(), sql.to_owned());
         let (place, results) = {
             let mut newest = lock(&self.newest);
             let joined = newest.as_ref().and_then(|batch| {
-                let (results, mut statements) = (batch.results.upgrade()?, lock(&batch.statements));
-                let statements = statements.as_mut().filter(|all| all.len() < STATEMENTS_MAX)?;
-                statements.push(statement.clone());
-                Some((statements.len() - 1, results))
+                let results = batch.results.upgrade()?;
+                Some((add(lock(&batch.statements).as_mut()?, &statement)?, results))
             });
             joined.unwrap_or_else(|| {
                 let statements = Arc::new(Mutex::new(Some(vec![statement])));
-                let results = send(Arc::clone(owner), Arc::clone(&self.turn), Arc::clone(&statements), timeout);
+                let (owner, turn, unsent) = (Arc::clone(owner), Arc::clone(&self.turn), Arc::clone(&statements));
+                let results = async move {
+                    let _turn = turn.lock().await;
+                    let all = lock(&unsent).take().unwrap_or_default();
+                    send(owner.session(), &all, timeout).await
+                };
                 let results = results.boxed().shared();
                 *newest = results.downgrade().map(|results| Batch { statements, results });
                 (0, results)
             })
         };
-        match results.await? {
-            Some(results) => Ok(results[place].clone()),
-            // A locked row of another job must not fail this one.
-            None => owner.session().run(sql, values, timeout).await,
-        }
+        results.await?[place].clone()
     }
 }
 
-async fn send(
-    owner: Arc<impl SessionOwner>,
-    turn: Arc<tokio::sync::Mutex<()>>,
-    all: Statements,
-    timeout: Duration,
-) -> Results {
-    let _turn = turn.lock().await;
-    let mut all: Vec<_> = lock(&all).take().into_iter().flatten().zip(0_usize..).collect();
+/// Returns the place of the statement's result. Equal lists of all jobs share one, or they could take up all memory.
+fn add(all: &mut Vec<JobStatement>, new: &JobStatement) -> Option<usize> {
+    let equal =
+        all.iter().position(|it| it == new).filter(|_| !new.is_write && new.key().last() == Some(&Some(String::new())));
+    equal.or_else(|| {
+        (all.len() < STATEMENTS_MAX).then(|| {
+            all.push(new.clone());
+            all.len() - 1
+        })
+    })
+}
+
+/// A statement that the server refuses rolls all back. It keeps its error, and the others are sent again.
+async fn send(session: &Session, all: &[JobStatement], timeout: Duration) -> Results {
+    let values: Vec<Vec<_>> = all.iter().map(|it| it.values.iter().map(Option::as_deref).collect()).collect();
+    let (mut results, mut open) = (vec![Ok(Vec::new()); all.len()], Vec::from_iter(0..all.len()));
     // All processes lock rows in the same order, so their batches cannot deadlock.
-    all.sort();
-    let values: Vec<Vec<_>> =
-        all.iter().map(|((values, _), _)| values.iter().map(Option::as_deref).collect()).collect();
-    let statements: Vec<_> = all.iter().zip(&values).map(|(((_, sql), _), values)| (&**sql, &**values)).collect();
-    let mut results = vec![Vec::new(); all.len()];
-    for (column, (_, place)) in owner.session().run_all(&statements, timeout).await?.into_iter().zip(&all) {
-        results[*place] = match column {
-            Ok(rows) => rows,
-            Err(failure) => return if all.len() == 1 { Err(failure) } else { Ok(None) },
-        };
+    open.sort_by_key(|place| all[*place].key());
+    while !open.is_empty() {
+        let statements: Vec<_> = open.iter().map(|place| (&*all[*place].sql, &*values[*place])).collect();
+        let mut columns = session.run_all(&statements, timeout).await?;
+        match columns.iter().enumerate().find_map(|(at, column)| Some((at, column.as_ref().err()?))) {
+            // The transaction may have committed.
+            Some((_, failure)) if failure.code.is_empty() && failure.message != WAITS_FOR_REPLICA => {
+                return Err(failure.clone());
+            }
+            Some((at, _)) => results[open.remove(at)] = columns.swap_remove(at),
+            None => open.drain(..).zip(columns).for_each(|(place, column)| results[place] = column),
+        }
     }
-    Ok(Some(results.into()))
+    Ok(results.into())
+}
+
+impl JobStatement {
+    fn key(&self) -> &[Option<String>] {
+        &self.values[..KEY_VALUES]
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

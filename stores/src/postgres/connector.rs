@@ -217,7 +217,8 @@ impl Connector {
             let work = async move {
                 let mut found = of_task.run().await;
                 while let (Ok(new), Some(awaited)) = (&found, connector.upgrade().and_then(|it| it.awaited()))
-                    && new.session.sees_work_of(&awaited.session, ASK_INTERVAL_MAX).await
+                    && (new.table.server.timeline < awaited.table.server.timeline
+                        || new.session.sees_work_of(&awaited.session, ASK_INTERVAL_MAX).await)
                 {
                     drop(found);
                     sleep(WORK_INTERVAL).await;
@@ -233,7 +234,7 @@ impl Connector {
     }
 
     /// The connection whose response may still come in time. A new one needs no commit, so it would overtake each slow
-    /// commit. It therefore takes this one's place only when the server is not working for this one.
+    /// commit. It therefore takes this one's place only when the server is not working for this one, and is no former primary.
     fn awaited(&self) -> Option<Arc<Primary>> {
         let (now, state) = (clock::now().boot, self.state());
         state.current.as_ref().filter(|it| it.respond_by.is_none_or(|by| now < by)).map(|it| Arc::clone(&it.primary))

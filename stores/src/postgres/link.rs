@@ -14,6 +14,7 @@ use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
 use super::answer::Answer;
+use super::batch::JobStatement;
 use super::connector::{Connector, LinkUse};
 use super::database::Database;
 use super::failure::{LOCK_TIMEOUT, NOT_PRIMARY, PostgresError, TABLE};
@@ -71,7 +72,8 @@ impl Link {
         let sql = sql.replacen(COMMIT, commit, 1).replace(TABLE, &primary.table.name);
         let request = async {
             let rows = if is_job && !primary.session.is_direct() {
-                primary.batches.run(&primary, &sql, values, attempt_timeout).await?
+                let values = values.iter().map(|value| value.map(str::to_owned)).collect();
+                primary.batches.run(&primary, JobStatement { sql, values, is_write }, attempt_timeout).await?
             } else {
                 primary.session.run(&sql, values, attempt_timeout).await?
             };

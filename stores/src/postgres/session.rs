@@ -118,7 +118,7 @@ impl Session {
         statements: &[(&str, Values<'_>)],
         attempt_timeout: Duration,
     ) -> Result<Vec<Column>, PostgresError> {
-        let results = self.transaction(statements, attempt_timeout).await?;
+        let mut results = self.transaction(statements, attempt_timeout).await?;
         let code = results.iter().find_map(|result| Some(result.as_ref().err()?.code.as_str()));
         if code == Some(UNTRANSLATABLE) && self.server_encoding == Encoding::Other {
             self.send_only_ascii();
@@ -127,8 +127,9 @@ impl Session {
         if code == Some(LOCK_TIMEOUT)
             && let Ok(found) = self.transaction(&[(WAITING_COMMITS, &[])], attempt_timeout).await
             && found[0].as_ref().is_ok_and(|rows| !rows.is_empty())
+            && let Some(failed) = results.iter_mut().find(|result| result.is_err())
         {
-            return Err(PostgresError::new(Remedy::TimeOrPerson, WAITS_FOR_REPLICA));
+            *failed = Err(PostgresError::new(Remedy::TimeOrPerson, WAITS_FOR_REPLICA));
         }
         Ok(results)
     }
