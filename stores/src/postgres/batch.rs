@@ -92,7 +92,7 @@ fn add(all: &mut Vec<JobStatement>, new: &JobStatement) -> Option<usize> {
 /// A statement that the server refuses rolls all back. It keeps its error, and the others are sent again.
 async fn send(session: &Session, all: &[JobStatement], timeout: Duration) -> Results {
     let values: Vec<Vec<_>> = all.iter().map(|it| it.values.iter().map(Option::as_deref).collect()).collect();
-    let (mut results, mut open) = (vec![Ok(Vec::new()); all.len()], Vec::from_iter(0..all.len()));
+    let (mut results, mut open) = (vec![Ok(Vec::new()); all.len()], (0..all.len()).collect::<Vec<_>>());
     // All processes lock rows in the same order, so their batches cannot deadlock.
     open.sort_by_key(|place| all[*place].key());
     while !open.is_empty() {
