@@ -12,6 +12,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -76,9 +77,13 @@ class ProtocolTest {
     void aPlannedStopInterruptsTheWorkOnlyWhenTheSidecarWaitsNoLonger() throws Exception {
         var waits = new AtomicInteger(600_000);
         var holds = new AtomicInteger();
-        try (var server = new ScriptedSidecar(it -> it.contains("stop_within") && holds.get() == 1
-                ? leader(it, 503, "'stopping_for_ms':" + waits)
-                : leader(it, 200, "'valid_for_ms':600000"))) {
+        var firstOwner = new AtomicReference<String>();
+        try (var server = new ScriptedSidecar(it -> {
+            firstOwner.compareAndSet(null, parameter(it, "owner"));
+            // The second hold may be renewed before its work has counted it.
+            boolean stops = it.contains("stop_within") && it.contains(firstOwner.get()) && holds.get() == 1;
+            return stops ? leader(it, 503, "'stopping_for_ms':" + waits) : leader(it, 200, "'valid_for_ms':600000");
+        })) {
             server.client().lead(hold -> {
                 if (holds.incrementAndGet() == 1) {
                     assertThat(hold.await(Duration.ofHours(1))).isTrue();
