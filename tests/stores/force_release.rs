@@ -168,6 +168,8 @@ mod slow {
         promoted.promote()?;
         let (mut options, first) = (store.sidecar(PROGRAM, "one"), store.postgres()?.url());
         options.arguments.iter_mut().filter(|it| **it == first).for_each(|url| *url = promoted.url());
+        // The command watches for as long as any sidecar of this election on the machine needs, also one of another test.
+        options.election = "failed-over".into();
         let sidecar =
             Sidecar::start(&options.with(&["--lease-ttl=1h", "--keepalive-interval=2s", "--log-format=text"]))?;
         let advice = sidecar.wait_for_log("force-release")?;
