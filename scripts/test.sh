@@ -57,7 +57,7 @@ with_tools() {
   local tool tools=("${ETCD:-etcd}") kubernetes=${KUBERNETES:-kubernetes}
   for tool in $needed; do
     case $tool in
-      shared-server) ;;
+      shared-server | rust-example) ;;
       kubernetes | cluster) tools+=("${kubernetes/kubernetes/$tool}?") ;;
       # A version that was asked for must be there: otherwise the tests would pass with the machine's.
       postgres) if [[ ${POSTGRES:-postgres} == postgres ]]; then tools+=('postgres?'); else tools+=("$POSTGRES"); fi ;;
@@ -161,6 +161,7 @@ fi
 needed=$(cat "$work"/{tests,scenarios} | scripts/test_table.py tools)
 examples=()
 if needs shared-server; then examples+=(--example shared_servers); fi
+if needs rust-example; then examples+=(--example leader); fi
 if needs cluster; then examples+=(--example cluster); fi
 if [[ ${#examples[@]} -gt 0 ]]; then with_tools cargo build --quiet "${of_all[@]}" "${examples[@]}"; fi
 

@@ -1,4 +1,4 @@
-//! The programs of `examples/leader`, `examples/once` and `examples/shards` that use a package.
+//! The programs of `examples/leader`, `examples/once` and `examples/shards` that use a package, and the one in Rust.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -101,4 +101,64 @@ fn the_shard_examples_of_all_languages_share_the_tenants_and_hand_them_over() ->
             Ok(())
         })
     })
+}
+
+mod rust {
+    use std::path::Path;
+
+    use super::*;
+    use crate::BINARY;
+
+    /// A piece takes half a second. So work that gets this far has outlasted a response of [`Timing::Short`].
+    const RENEWED: u64 = 6;
+
+    /// The term and the number of the newest piece of work. Fails if a piece follows one of a later term.
+    fn last_piece(application: &Application) -> Result<(u64, u64)> {
+        let mut last = (0, 0);
+        for line in application.stdout.text().lines() {
+            let Some((term, piece)) = line.trim_start_matches("term ").split_once(": piece ") else { continue };
+            let next = (term.parse()?, piece.parse()?);
+            ensure!(next.0 >= last.0, "the old leader works after the new one has begun: {line}");
+            last = next;
+        }
+        Ok(last)
+    }
+
+    /// Waits until the work of a term above `earlier` has been renewed, and returns that term.
+    fn wait_for_work(application: &Application, earlier: u64) -> Result<u64> {
+        RARELY.some("the work of a new term outlasts a response", || {
+            let (term, piece) = last_piece(application)?;
+            Ok((term > earlier && piece >= RENEWED).then_some(term))
+        })
+    }
+
+    #[test]
+    fn the_work_stops_before_another_replica_takes_over_from_a_frozen_sidecar() -> Result<()> {
+        let example = Path::new(BINARY).with_file_name("examples/leader");
+        ensure!(example.exists(), "{} is missing: scripts/test.sh builds it", example.display());
+        Application::test("leader", Timing::Short, |application| {
+            application.replicas.name_a_proxy()?;
+            application.start(A, Command::new(&example))?;
+            let old = wait_for_work(application, 0)?;
+            application.start(B, Command::new(&example))?;
+
+            application.replicas.sidecar(A)?.freeze()?;
+            wait_for_work(application, old)?;
+            RARELY.until("a has dropped its work, and reports its sidecar", || {
+                let has_stopped = application.stdout.text().contains(&format!("term {old}: stopped"));
+                Ok(has_stopped && application.programs[0].stderr().contains("no response"))
+            })?;
+            last_piece(application)?;
+            application.replicas.check_that_the_proxy_is_unused()
+        })
+    }
+
+    #[test]
+    fn the_manual_shows_the_file() {
+        let block = concat!("```rust\n", include_str!("../../examples/leader/leader.rs"), "```\n");
+        assert!(
+            include_str!("../../docs/application.md").contains(block),
+            "docs/application.md differs from leader.rs"
+        );
+    }
 }
