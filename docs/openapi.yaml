@@ -101,6 +101,14 @@ paths:
           schema:
             type: string
           example: 30s
+        - name: failing
+          in: query
+          description: >-
+            With `owner`, reports that a part of the leader's work hangs or keeps failing. The request counts in
+            `bellwether_worker_failures_total`, and leadership stays where it is. Send it once a minute while the fault lasts, and
+            `BellwetherNoWorker` fires. Sidecars of 0.5.0 and older respond with 400.
+          schema:
+            type: boolean
       responses:
         '200':
           description: This replica leads for at least `valid_for_ms`.

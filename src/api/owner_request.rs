@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::http::{Request, StatusCode, Uri};
 
 use super::listener::Peer;
-use super::query::{Pair, Parameters, bad_request, query_pairs, read_duration, read_owner};
+use super::query::{Pair, Parameters, bad_request, query_pairs, read_duration, read_owner, read_switch};
 use super::refusal::Refusal;
 use super::sender::check_sender;
 use super::shared::Shared;
@@ -17,7 +17,7 @@ use crate::time::Instant;
 /// process would end its work.
 const ANSWER_VALIDITY_MIN: Duration = Duration::from_millis(100);
 
-const NAMES: [&str; 6] = ["owner", "identity", "valid_for", "wait", "seen", "stop_within"];
+const NAMES: [&str; 7] = ["owner", "identity", "valid_for", "wait", "seen", "stop_within", "failing"];
 
 const EXAMPLE: &str = "?owner=$(uuidgen)";
 
@@ -39,10 +39,8 @@ impl OwnerRequest {
         query: Vec<Pair<'_>>,
     ) -> Result<Option<Self>, Refusal> {
         if !query.iter().any(is_owner) {
-            if query.iter().any(|(name, _)| name == "stop_within") {
-                return Err(bad_request(format!(
-                    "stop_within: has no effect without an owner; add one, as in {EXAMPLE}"
-                )));
+            if let Some((name, _)) = query.iter().find(|(name, _)| name == "stop_within" || name == "failing") {
+                return Err(bad_request(format!("{name}: has no effect without an owner; add one, as in {EXAMPLE}")));
             }
             return Ok(None);
         }
@@ -51,6 +49,7 @@ impl OwnerRequest {
         let query = Parameters::of_pairs(query, &NAMES, EXAMPLE)?.each_once()?;
         let owner = read_owner(&query)?;
         let stop_within = query.read("stop_within", |text| read_duration(text, Duration::ZERO..=VALID_FOR_MAX))?;
+        let is_failing = query.read("failing", read_switch)? == Some(true);
         let validity = shared.info.timings.answer_validity();
         if validity < ANSWER_VALIDITY_MIN {
             let (validity, min) = (HumanDuration(validity), HumanDuration(ANSWER_VALIDITY_MIN));
@@ -61,6 +60,10 @@ impl OwnerRequest {
             return Err(Refusal::new(StatusCode::FORBIDDEN, error));
         }
         shared.report_first_owner();
+        // No switchover follows, because it would interrupt the other work of this owner.
+        if is_failing {
+            shared.metrics.count_worker_failure();
+        }
         Ok(Some(Self { owner, arrived: shared.now().boot, stop_within: stop_within.unwrap_or_default() }))
     }
 }

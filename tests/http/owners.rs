@@ -116,12 +116,14 @@ async fn a_planned_stop_waits_for_the_acting_owner_while_it_keeps_asking() -> Re
 }
 
 #[tokio::test]
-async fn stop_within_is_refused_without_an_owner_or_out_of_range() -> Result<()> {
+async fn the_parameters_of_an_owner_are_refused_without_one_or_out_of_range() -> Result<()> {
     let sidecar = Sidecar::showing(leading()).await?;
-    for query in ["stop_within=5s", "owner=a&stop_within=2h", "owner=a&stop_within=soon"] {
+    for query in
+        ["stop_within=5s", "stop_within=2h&owner=a", "stop_within=soon&owner=a", "failing=true", "failing=1&owner=a"]
+    {
         let answer = sidecar.get(&format!("/leader?{query}")).await?;
         assert_eq!(answer.status, 400, "{query}");
-        assert!(answer.json()["error"].as_str().is_some_and(|error| error.starts_with("stop_within")), "{query}");
+        assert!(answer.json()["error"].as_str().is_some_and(|error| error.starts_with(&query[..7])), "{query}");
     }
     Ok(())
 }

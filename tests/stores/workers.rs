@@ -13,10 +13,10 @@ pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
     let _idle = Sidecar::start_standby(&options(store, "two"), "one")?;
     let standby = Sidecar::start_standby(&options(store, "three"), "one")?;
     let _worker = Worker::start(&standby);
-    ensure!(leader.request("GET", "/leader?owner=a", &[])?.status == 200);
+    ensure!(leader.request("GET", "/leader?owner=a&failing=true", &[])?.status == 200);
     ensure!(leader.request("DELETE", "/leader?owner=a&outcome=failed", &[])?.status == 204);
     leader.wait_for_log("nobody does the leader's work: the last worker has failed")?;
-    ensure!(leader.metric("bellwether_worker_failures_total")? == Some(1.0));
+    ensure!(leader.metric("bellwether_worker_failures_total")? == Some(2.0));
     if lock == Lock::Queue {
         // Its keys say nothing about a candidate, so only a person can be told.
         return wait_for("the metric", || Ok(leader.metric("bellwether_leader_without_worker")? == Some(1.0)));

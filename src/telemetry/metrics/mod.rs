@@ -266,7 +266,7 @@ impl Metrics {
         }
     }
 
-    /// Counts an owner that has given its answers back because its work failed.
+    /// Counts an owner's report that its work has failed.
     pub fn count_worker_failure(&self) {
         self.worker_failures.inc();
     }
