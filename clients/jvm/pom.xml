@@ -42,6 +42,12 @@
       <version>2.3.232</version>
       <scope>test</scope>
     </dependency>
+    <dependency>
+      <groupId>org.springframework.retry</groupId>
+      <artifactId>spring-retry</artifactId>
+      <version>2.0.13</version>
+      <scope>test</scope>
+    </dependency>
     <!-- The replicas of tests/clients/spring.rs share a database. -->
     <dependency>
       <groupId>org.postgresql</groupId>

@@ -115,6 +115,18 @@ impl Deployment<'_> {
         Ok(())
     }
 
+    fn another_replica_repeats_a_failed_call_with_a_delay(&self) -> Result<()> {
+        RARELY.until("the second call of a period does the work", || Ok(!self.committed("delay")?.is_empty()))
+    }
+
+    fn the_alert_learns_that_the_leader_keeps_failing(&mut self) -> Result<()> {
+        fs::write(self.application.path("fail"), "")?;
+        self.wait_for_log("failOnTheLeader has thrown three times", 0)?;
+        fs::remove_file(self.application.path("fail"))?;
+        let mut failures = |of| self.application.replicas.sidecar(of)?.metric("bellwether_worker_failures_total");
+        RARELY.until("a sidecar counts the report", || Ok(failures(A)? >= Some(1.0) || failures(B)? >= Some(1.0)))
+    }
+
     fn the_alert_allows_for_the_weekend(&mut self) -> Result<()> {
         let series = r#"bellwether_job_interval_seconds{job_name="workdays"}"#;
         let interval = self.application.replicas.sidecar(A)?.metric(series)?;
@@ -155,7 +167,9 @@ impl Deployment<'_> {
     fn play(&mut self) -> Result<()> {
         self.start(A)?;
         self.the_alert_allows_for_the_weekend()?;
+        self.the_alert_learns_that_the_leader_keeps_failing()?;
         self.start(B)?;
+        self.another_replica_repeats_a_failed_call_with_a_delay()?;
         self.an_exception_rolls_back_and_fails_the_run()?;
         self.roll_out_during_a_run()?;
         let (killed, survivor) = self.kill_during_a_run()?;
@@ -179,7 +193,7 @@ impl Deployment<'_> {
     }
 
     fn audit_duplicates(&self) -> Result<()> {
-        for (job, period) in [("report", PERIOD), ("rate", 10)] {
+        for (job, period) in [("report", PERIOD), ("rate", 10), ("delay", 10)] {
             let slots = self.terms(job);
             ensure!(slots.is_sorted_by(|one, next| one + period <= *next), "{job} has run for {slots:?}");
         }

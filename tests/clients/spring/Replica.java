@@ -1,6 +1,8 @@
 import dev.bellwether.Hold;
 import dev.bellwether.spring.LeaderOnly;
 import dev.bellwether.spring.Once;
+import java.io.File;
+import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import org.springframework.boot.SpringApplication;
@@ -57,6 +59,24 @@ class Replica {
     void fail() {
         begin("failing");
         throw new IllegalStateException("the work failed");
+    }
+
+    /** It fails on the replica that calls first in each period. */
+    @Scheduled(fixedDelayString = "10s")
+    @Once("delay")
+    void delay() throws IOException {
+        if (new File("tried-" + Hold.current().term()).createNewFile()) {
+            throw new IllegalStateException("this replica cannot do the work");
+        }
+        begin("delay");
+    }
+
+    @Scheduled(fixedDelay = 500)
+    @LeaderOnly
+    void failOnTheLeader() {
+        if (Files.exists(Path.of("fail"))) {
+            throw new IllegalStateException("the leader cannot do the work");
+        }
     }
 
     @Scheduled(cron = "0 0 0 * * ${workdays}", zone = "UTC")

@@ -2,7 +2,6 @@ package dev.bellwether;
 
 import dev.bellwether.BellwetherException.Lost;
 import java.time.Duration;
-import java.time.temporal.ChronoUnit;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
@@ -12,6 +11,10 @@ public final class Campaign implements AutoCloseable {
     private static final Duration RETRY_PAUSE = Duration.ofSeconds(10);
     /** The request that releases the leadership times out sooner. */
     private static final Duration TIME_TO_RELEASE = Duration.ofSeconds(2);
+    /** The alert fires after five reports, so it ignores a fault that ends within four minutes. */
+    private static final Duration REPORT_EVERY = Duration.ofMinutes(1);
+    /** A fault lasts for minutes before it matters, so a more frequent check would not help. */
+    private static final Duration CHECK_EVERY = Duration.ofSeconds(1);
 
     private final Object lock = new Object();
     private final Claim claim;
@@ -20,6 +23,8 @@ public final class Campaign implements AutoCloseable {
     private final Thread thread;
     private volatile Hold hold;
     private volatile boolean isClosed;
+    private volatile Supplier<String> fault = () -> null;
+    private Deadline nextReport = Deadline.after(Duration.ZERO);
 
     /** Until {@code expectedBy}, work waits for the leadership instead of being skipped. */
     Campaign(Claim claim, Duration stopWithin, Supplier<Deadline> expectedBy, Runnable onEnd) {
@@ -45,7 +50,13 @@ public final class Campaign implements AutoCloseable {
                     hold = acquired;
                     lock.notifyAll();
                 }
-                acquired.await(ChronoUnit.FOREVER.getDuration());
+                while (!acquired.await(CHECK_EVERY)) {
+                    String why = nextReport.hasPassed() ? fault.get() : null;
+                    if (why != null) {
+                        claim.reportFailure(why);
+                        nextReport = Deadline.after(REPORT_EVERY);
+                    }
+                }
             });
         } catch (RuntimeException | OutOfMemoryError failure) {
             // No caller would learn that this thread has ended.
@@ -69,6 +80,16 @@ public final class Campaign implements AutoCloseable {
             }
         }
         return hold != null && hold.run(work);
+    }
+
+    /**
+     * Makes a fault of the work visible without ending the leadership. While this process leads and has a fault, the
+     * library logs that once a minute and reports it to the sidecar, whose alert then fires.
+     *
+     * @param fault returns at once why the work is not being done, or null if it is
+     */
+    public void watch(Supplier<String> fault) {
+        this.fault = fault;
     }
 
     /**

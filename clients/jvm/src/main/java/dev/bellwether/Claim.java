@@ -45,6 +45,11 @@ abstract class Claim {
 
     abstract void release(Outcome outcome) throws InterruptedException;
 
+    /** Reports that the work is not being done, although the hold goes on. */
+    void reportFailure(String why) {
+        log.warn("the work is not being done, and no other replica takes it over: " + why);
+    }
+
     String adviceForSlowWork() {
         return "make it stop sooner, or fence its writes";
     }

@@ -4,6 +4,7 @@ import dev.bellwether.BellwetherException.Setting;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.HashMap;
+import java.util.Locale;
 import java.util.Map;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -19,10 +20,19 @@ public final class Job {
     private static final Duration INTERVAL_MAX = Duration.ofDays(366);
     private static final Duration TTL_MIN = Duration.ofSeconds(2);
     private static final Duration TTL_MAX = Duration.ofHours(1);
+    /** What an error calls each field of a crontab, and the pattern of its values. */
+    private static final String[][] FIELDS = {
+        {"minute (0-59)", "[1-5]?\\d"},
+        {"hour (0-23)", "1?\\d|2[0-3]"},
+        {"day of month (1-31)", "[1-9]|[12]\\d|3[01]"},
+        {"month (1-12 or jan-dec)", "[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec"},
+        {"weekday (0-7 or sun-sat, but 7 for sun at the end of a range)", "[0-7]|sun|mon|tue|wed|thu|fri|sat"}
+    };
 
     enum Repeats {
         NONE,
         FAILED,
+        FAILED_WITHOUT_WAITING,
         ANY
     }
 
@@ -53,15 +63,32 @@ public final class Job {
      * {@code Europe/Oslo}. A call belongs to the most recent scheduled time.
      */
     public static Job cron(String name, String schedule, String timezone) {
-        require(
-                schedule.strip().matches("@\\w+|\\S+(\\s+\\S+){4}"),
-                name,
-                "the schedule is not valid; use five fields without seconds, such as \"0 2 * * *\"");
+        if (!schedule.strip().matches("(?i)@(hourly|daily|midnight|weekly|monthly|yearly|annually)")) {
+            checkFields(name, schedule.strip().toLowerCase(Locale.ROOT).split("(?U)\\s+"));
+        }
+        // The JVM may lack names that the sidecar knows, so only the form is checked.
+        require(timezone.matches("[A-Za-z][\\w+/-]*"), name, "the time zone is no name; use one such as Europe/Oslo");
         return new Job(
                 name,
                 Map.of("schedule", schedule, "timezone", timezone, "command_hash", hashOfCaller()),
                 TTL_DEFAULT,
                 Repeats.NONE);
+    }
+
+    private static void checkFields(String name, String[] fields) {
+        require(
+                fields.length == FIELDS.length,
+                name,
+                "the schedule is not valid; use five fields such as \"0 2 * * *\", or @hourly, @daily, @weekly,"
+                        + " @monthly or @yearly");
+        for (int at = 0; at < fields.length; at++) {
+            String item = "V|(\\*|V-V)(/0*[1-9]\\d*)?".replace("V", "0*(" + FIELDS[at][1] + ")");
+            require(
+                    !fields[at].contains("-sun")
+                            && Stream.of(fields[at].split(",", -1)).allMatch(it -> it.matches(item)),
+                    name,
+                    "the schedule has a wrong " + FIELDS[at][0] + "; use the forms 1,3 or 1-5 or 1-5/2 or * or */2");
+        }
     }
 
     /** Describes a job by its usual interval. A call is a new run if half of the interval has passed since the last. */
@@ -100,6 +127,11 @@ public final class Job {
     /** Lets a call repeat a run that has failed, for a scheduler that retries. */
     public Job retryFailed() {
         return new Job(name, parameters, ttl, Repeats.FAILED);
+    }
+
+    /** Works like {@link #retryFailed}, but a call is skipped unless the run has already failed. */
+    public Job retryFailedWithoutWaiting() {
+        return new Job(name, parameters, ttl, Repeats.FAILED_WITHOUT_WAITING);
     }
 
     /** Repeats the last run, however it has ended. Use it for one call on one replica, never in a scheduler. */

@@ -8,6 +8,7 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** The protocol of {@code /leader}. One object serves all holds of a call, one after the other. */
 final class LeaderClaim extends Claim {
@@ -36,6 +37,7 @@ final class LeaderClaim extends Claim {
 
     private int shortHolds;
     private volatile boolean isPlannedStop;
+    private final AtomicBoolean hasFailureToReport = new AtomicBoolean();
 
     LeaderClaim(Requests requests, Duration stopWithin) {
         super(requests.log);
@@ -110,6 +112,9 @@ final class LeaderClaim extends Claim {
     private Response poll(Duration wait, Map<String, String> more) throws IOException, InterruptedException {
         var query = new HashMap<>(more);
         query.put("owner", owner);
+        if (hasFailureToReport.getAndSet(false)) {
+            query.put("failing", "true");
+        }
         var timeout = Requests.TIMEOUT;
         if (!seen.isEmpty()) {
             long millis = Math.max(WAIT_MILLIS_MIN, Math.min(wait.toMillis(), WAIT_MAX.toMillis()));
@@ -151,6 +156,12 @@ final class LeaderClaim extends Claim {
         } catch (IOException | Setting failure) {
             log.debug("the release has failed, so the last response has to expire: " + failure);
         }
+    }
+
+    @Override
+    void reportFailure(String why) {
+        super.reportFailure(why);
+        hasFailureToReport.set(true);
     }
 
     @Override

@@ -28,6 +28,8 @@ final class Requests {
             "no other replica takes over now that this process exits",
             "stop_within",
             "a planned stop does not wait for the leader's work",
+            "failing",
+            "no alert fires while the leader's work fails",
             "command_hash",
             "it cannot warn if two jobs share a name",
             "retry_failed",

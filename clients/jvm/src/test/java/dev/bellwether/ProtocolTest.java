@@ -3,6 +3,7 @@ package dev.bellwether;
 import static dev.bellwether.ScriptedSidecar.AWAY;
 import static dev.bellwether.ScriptedSidecar.GRANTED;
 import static dev.bellwether.ScriptedSidecar.http;
+import static dev.bellwether.ScriptedSidecar.leader;
 import static dev.bellwether.ScriptedSidecar.parameter;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -24,10 +25,6 @@ class ProtocolTest {
         throw new AssertionError("the work has started");
     };
 
-    private static String leader(String request, int status, String fields) {
-        return http(status, "{'owner':'" + parameter(request, "owner") + "','version':'1','term':7," + fields + "}");
-    }
-
     @Test
     void onlyTheTopLevelOfABodyCounts() {
         String json = """
@@ -45,6 +42,14 @@ class ProtocolTest {
         assertThatThrownBy(() -> new Sidecar(api, Duration.ZERO))
                 .hasMessageContaining("BELLWETHER_API")
                 .hasMessageNotContaining("secret");
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"@dialy", "0 0 2 * * *", "0 24 * * *", "0/5 * * * *", "0 2 L * *", "0 2 * * fri-sun"})
+    void aMistypedScheduleIsRefusedBeforeTheJobIsDue(String schedule) {
+        assertThatThrownBy(() -> Job.cron("report", schedule, "UTC")).isInstanceOf(Setting.class);
+        assertThat(Job.cron("report", " 00,30 8-23/2 */2 JAN-dec sun-fri,7 ", "Etc/GMT+1"))
+                .hasToString("job report");
     }
 
     @Test

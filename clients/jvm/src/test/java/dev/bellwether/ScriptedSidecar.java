@@ -47,6 +47,10 @@ public final class ScriptedSidecar implements AutoCloseable {
         return "HTTP/1.0 " + status + " -\r\nContent-Length: " + json.length() + "\r\n\r\n" + json.replace('\'', '"');
     }
 
+    public static String leader(String request, int status, String fields) {
+        return http(status, "{'owner':'" + parameter(request, "owner") + "','version':'1','term':7," + fields + "}");
+    }
+
     public static String parameter(String request, String name) {
         return request.replaceAll(".*[?&]" + name + "=([^& ]*).*", "$1");
     }

@@ -16,6 +16,7 @@ import org.springframework.boot.convert.DurationUnit;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Role;
+import org.springframework.util.Assert;
 
 /** Turns {@link Once} and {@link LeaderOnly} on, and provides a {@link Sidecar} unless the application has its own. */
 @AutoConfiguration
@@ -30,7 +31,14 @@ public final class BellwetherAutoConfiguration {
             @DefaultValue("") String api,
 
             @DefaultValue("30s") @DurationUnit(ChronoUnit.SECONDS)
-            Duration stopWithin) {}
+            Duration stopWithin,
+
+            @DefaultValue("30m") @DurationUnit(ChronoUnit.SECONDS)
+            Duration hangsAfter) {
+        Settings {
+            Assert.isTrue(hangsAfter.toSeconds() > 0, "bellwether.hangs-after is too short; use a time such as 30m");
+        }
+    }
 
     BellwetherAutoConfiguration() {}
 
@@ -44,12 +52,17 @@ public final class BellwetherAutoConfiguration {
     @Bean
     @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
     static Guards bellwetherGuards(ObjectProvider<Sidecar> sidecar, ObjectProvider<Settings> settings) {
-        return new Guards(sidecar::getObject, () -> settings.getObject().stopWithin());
+        return new Guards(sidecar::getObject, settings::getObject);
     }
 
     @Bean
     static GuardPostProcessor bellwetherPostProcessor(Guards guards, ConfigurableBeanFactory beans) {
         return new GuardPostProcessor(guards, beans);
+    }
+
+    @Bean
+    static GuardPostProcessor.AfterScheduling bellwetherLastPostProcessor(GuardPostProcessor first) {
+        return first.new AfterScheduling();
     }
 
     @Configuration(proxyBeanMethods = false)

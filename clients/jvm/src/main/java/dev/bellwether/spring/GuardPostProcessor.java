@@ -7,6 +7,7 @@ import java.lang.reflect.Modifier;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
@@ -19,6 +20,7 @@ import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.aop.support.StaticMethodMatcherPointcutAdvisor;
 import org.springframework.beans.factory.config.ConfigurableBeanFactory;
 import org.springframework.beans.factory.config.EmbeddedValueResolver;
+import org.springframework.beans.factory.config.SmartInstantiationAwareBeanPostProcessor;
 import org.springframework.beans.factory.support.MergedBeanDefinitionPostProcessor;
 import org.springframework.beans.factory.support.RootBeanDefinition;
 import org.springframework.core.MethodIntrospector;
@@ -37,16 +39,20 @@ import org.springframework.util.StringValueResolver;
 /**
  * Checks the annotated methods of each bean, and adds their guards to its proxy.
  *
- * <p>Its two interfaces give it its place. Spring registers it before any bean can be scheduled. It then runs after the
+ * <p>Its first two interfaces give it its place. Spring registers it before any bean can be scheduled. It then runs after the
  * post-processors that add transactions or retries, and before the one that schedules.
  */
-final class GuardPostProcessor implements MergedBeanDefinitionPostProcessor, PriorityOrdered {
+final class GuardPostProcessor
+        implements MergedBeanDefinitionPostProcessor, PriorityOrdered, SmartInstantiationAwareBeanPostProcessor {
     private final Guards guards;
     private final ClassLoader classLoader;
     private final StringValueResolver placeholders;
     private final Map<String, String> methodOfJob = new ConcurrentHashMap<>();
     /** Beans of a short scope are created all the time. */
     private final Map<Class<?>, Set<Method>> annotatedMethods = new ConcurrentHashMap<>();
+    // These two have an entry only while its bean is being created.
+    private final Map<String, Object> earlyProxies = new ConcurrentHashMap<>();
+    private final Map<String, Object> replacedBeans = new ConcurrentHashMap<>();
 
     GuardPostProcessor(Guards guards, ConfigurableBeanFactory beans) {
         this.guards = guards;
@@ -62,11 +68,52 @@ final class GuardPostProcessor implements MergedBeanDefinitionPostProcessor, Pri
     @Override
     public void postProcessMergedBeanDefinition(RootBeanDefinition definition, Class<?> type, String beanName) {}
 
+    /** In a circular reference, other beans get this reference, and it is the one that Spring keeps. */
+    @Override
+    public Object getEarlyBeanReference(Object bean, String beanName) {
+        var proxy = guard(bean, beanName);
+        if (!guardedMethods(bean).isEmpty()) {
+            earlyProxies.put(beanName, proxy);
+        }
+        return proxy;
+    }
+
+    /** Spring passes a bean without its early proxy, and its scheduler would then call the bean itself. */
     @Override
     public Object postProcessAfterInitialization(Object bean, String beanName) {
-        var type = AopProxyUtils.ultimateTargetClass(bean);
-        var methods = annotatedMethods.computeIfAbsent(type, GuardPostProcessor::findAnnotated);
-        if (methods.isEmpty() || bean instanceof AopInfrastructureBean) {
+        var early = earlyProxies.remove(beanName);
+        if (early == null) {
+            return guard(bean, beanName);
+        }
+        Assert.state(
+                early == bean || AopProxyUtils.getSingletonTarget(early) == bean,
+                "Bellwether cannot guard " + beanName + ": it is part of a circular reference, and has got a second"
+                        + " proxy, for example for @Async; add @Lazy where it is injected");
+        replacedBeans.put(beanName, bean);
+        return early;
+    }
+
+    /** Spring accepts an early proxy only if the last post-processor returns the bean itself. */
+    final class AfterScheduling implements MergedBeanDefinitionPostProcessor {
+        @Override
+        public void postProcessMergedBeanDefinition(RootBeanDefinition definition, Class<?> type, String beanName) {}
+
+        @Override
+        public Object postProcessAfterInitialization(Object bean, String beanName) {
+            return Objects.requireNonNullElse(replacedBeans.remove(beanName), bean);
+        }
+    }
+
+    private Set<Method> guardedMethods(Object bean) {
+        return bean instanceof AopInfrastructureBean
+                ? Set.of()
+                : annotatedMethods.computeIfAbsent(
+                        AopProxyUtils.ultimateTargetClass(bean), GuardPostProcessor::findAnnotated);
+    }
+
+    private Object guard(Object bean, String beanName) {
+        var methods = guardedMethods(bean);
+        if (methods.isEmpty()) {
             return bean;
         }
         var factory = new ProxyFactory(bean);
@@ -75,7 +122,7 @@ final class GuardPostProcessor implements MergedBeanDefinitionPostProcessor, Pri
         for (var method : methods) {
             String place = beanName + "." + method.getName();
             try {
-                checkSignature(type, method);
+                checkSignature(AopProxyUtils.ultimateTargetClass(bean), method);
                 proxy.addAdvisor(0, advisor(method, guardOf(method, place)));
                 proxy.addAdvisor(advisor(method, GuardedCall::aroundMethod));
             } catch (IllegalArgumentException | Setting mistake) {
@@ -121,8 +168,11 @@ final class GuardPostProcessor implements MergedBeanDefinitionPostProcessor, Pri
         Assert.notEmpty(schedules, "it has no schedule; add @Scheduled, or use the Sidecar bean instead");
         var once = AnnotatedElementUtils.findMergedAnnotation(method, Once.class);
         if (once == null) {
-            return guards.leaderOnly(schedules.stream()
-                    .anyMatch(it -> !Scheduled.CRON_DISABLED.equals(placeholders.resolveStringValue(it.cron()))));
+            return guards.leaderOnly(
+                    place,
+                    schedules.stream()
+                            .anyMatch(
+                                    it -> !Scheduled.CRON_DISABLED.equals(placeholders.resolveStringValue(it.cron()))));
         }
         Assert.isTrue(
                 !AnnotatedElementUtils.hasAnnotation(method, LeaderOnly.class),
@@ -132,7 +182,7 @@ final class GuardPostProcessor implements MergedBeanDefinitionPostProcessor, Pri
         String first = methodOfJob.computeIfAbsent(name, it -> place);
         Assert.isTrue(first.equals(place), first + " has the same job name, so only one would run; rename one job");
         var scheduled = schedules.iterator().next();
-        var schedule = Schedule.of(scheduled, placeholders);
+        var schedule = Schedule.of(scheduled, placeholders, () -> guards.zoneOf(scheduled.scheduler()));
         var ttl = ttlOf(once);
         Supplier<Job> job = () -> schedule.jobAt(name, Instant.now()).withTtl(ttl);
         job.get(); // A wrong name or ttl fails now, and not when the job is due.

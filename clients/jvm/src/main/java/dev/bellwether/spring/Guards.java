@@ -6,11 +6,17 @@ import dev.bellwether.FakeSidecar;
 import dev.bellwether.Job;
 import dev.bellwether.Sidecar;
 import dev.bellwether.Work;
+import dev.bellwether.spring.BellwetherAutoConfiguration.Settings;
 import java.lang.reflect.Method;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.ZoneId;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
+import java.util.Objects;
+import java.util.Set;
+import java.util.WeakHashMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.function.Supplier;
@@ -36,7 +42,11 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
     private static final Duration LAST_DECISION_WAIT = Duration.ofSeconds(5);
 
     private final Supplier<Sidecar> sidecar;
-    private final Supplier<Duration> stopWithin;
+    private final Supplier<Settings> settings;
+    /** The references are weak, because beans of a short scope come and go. */
+    private final Set<LeaderMethod> leaderMethods =
+            Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
+
     private volatile boolean hasJobs;
     private volatile boolean hasLeaderWork;
     private volatile ScheduledTaskRegistrar registrar;
@@ -47,24 +57,34 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
     private Thread startupCheck;
     private boolean isRunning;
 
-    Guards(Supplier<Sidecar> sidecar, Supplier<Duration> stopWithin) {
+    Guards(Supplier<Sidecar> sidecar, Supplier<Settings> settings) {
         this.sidecar = sidecar;
-        this.stopWithin = stopWithin;
+        this.settings = settings;
     }
 
-    MethodInterceptor leaderOnly(boolean isEnabled) {
+    MethodInterceptor leaderOnly(String place, boolean isEnabled) {
         hasLeaderWork |= isEnabled;
+        var method = new LeaderMethod(place);
+        leaderMethods.add(method);
         return call -> {
             var current = campaign();
-            if (current == null) {
-                LOG.warn(call.getMethod().getName()
-                        + " is skipped, because this process schedules no @LeaderOnly method at present, and"
-                        + " so does not lead");
-            } else {
-                current.runIfLeader(hold -> GuardedCall.aroundInterceptors(call, hold));
+            String whySkipped = current == null
+                    ? "this process schedules no @LeaderOnly method at present, and so does not lead"
+                    : method.call(current, hold -> GuardedCall.aroundInterceptors(call, hold));
+            // The scheduler calls every replica, and calls again. Any other caller may count on this one call.
+            if (whySkipped != null && (current == null || !isCalledByScheduler(call.getMethod()))) {
+                LOG.warn(place + ": the call is skipped, because " + whySkipped);
             }
             return null;
         };
+    }
+
+    private String firstFault(Duration hangsAfter) {
+        return Stream.of(leaderMethods.toArray(new LeaderMethod[0]))
+                .map(method -> method.fault(hangsAfter))
+                .filter(Objects::nonNull)
+                .findFirst()
+                .orElse(null);
     }
 
     MethodInterceptor once(Supplier<Job> currentJob, boolean isEnabled, String scheduler) {
@@ -130,11 +150,28 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
         registrar.getScheduler().schedule(new QualifiedTask(task, qualifier), Instant.now());
     }
 
+    /**
+     * A scheduler keeps the zone that the JVM had when it was created. Spring's router hides the scheduler, but shows
+     * its clock to a trigger, which here is never due.
+     */
+    ZoneId zoneOf(String qualifier) {
+        var zone = new CompletableFuture<ZoneId>();
+        if (registrar != null) {
+            registrar.getScheduler().schedule(new QualifiedTask(() -> {}, qualifier), context -> {
+                zone.complete(context.getClock().getZone());
+                return null;
+            });
+        }
+        return zone.getNow(ZoneId.systemDefault());
+    }
+
     /** Returns null if this process schedules nothing for the leader. If it led, no process would do that work. */
     private synchronized Campaign campaign() {
         boolean mayLead = registrar != null && hasLeaderWork || sidecar.get() instanceof FakeSidecar;
         if (isRunning && mayLead && campaign == null) {
-            campaign = sidecar.get().campaign(stopWithin.get());
+            var current = settings.get();
+            campaign = sidecar.get().campaign(current.stopWithin());
+            campaign.watch(() -> firstFault(current.hangsAfter()));
         }
         return campaign;
     }

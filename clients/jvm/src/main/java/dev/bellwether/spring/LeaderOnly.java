@@ -7,8 +7,8 @@ import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
 /**
- * Skips a {@code @Scheduled} method unless this process leads. Use it for a {@code fixedDelay}, and for periods below
- * 10 seconds. All such methods share one leadership.
+ * Skips a {@code @Scheduled} method unless this process leads. Use it for periods below 10 seconds, and
+ * {@link Once} for longer ones. All such methods share one leadership.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)

@@ -4,6 +4,8 @@ import dev.bellwether.Job;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
+import java.time.temporal.ChronoUnit;
+import java.util.function.Supplier;
 import java.util.stream.Stream;
 import org.springframework.format.annotation.DurationFormat;
 import org.springframework.format.datetime.standard.DurationFormatterUtils;
@@ -14,36 +16,42 @@ import org.springframework.util.StringUtils;
 import org.springframework.util.StringValueResolver;
 
 /** Finds the scheduled time that a call belongs to. Spring does not pass it to the method. */
-sealed interface Schedule {
+interface Schedule {
     /** The sidecar accepts no shorter interval, because the clocks of two machines can differ by seconds. */
     Duration GAP_MIN = Duration.ofSeconds(10);
 
     Job jobAt(String name, Instant now);
 
     /** Reads the annotation as Spring does. */
-    static Schedule of(Scheduled scheduled, StringValueResolver placeholders) {
-        String cron = placeholders.resolveStringValue(scheduled.cron());
-        String rate = placeholders.resolveStringValue(scheduled.fixedRateString());
-        if (Scheduled.CRON_DISABLED.equals(cron) && scheduled.fixedRate() < 0 && !StringUtils.hasText(rate)) {
-            return new Disabled();
-        } else if (StringUtils.hasText(cron)) {
-            String zone = placeholders.resolveStringValue(scheduled.zone());
-            return Cron.of(
-                    cron,
-                    StringUtils.hasText(zone)
-                            ? StringUtils.parseTimeZoneString(zone).toZoneId()
-                            : ZoneId.systemDefault());
-        }
+    static Schedule of(Scheduled scheduled, StringValueResolver placeholders, Supplier<ZoneId> zoneOfScheduler) {
         var unit = scheduled.timeUnit().toChronoUnit();
-        var period = StringUtils.hasText(rate)
-                ? DurationFormatterUtils.detectAndParse(rate, DurationFormat.Unit.fromChronoUnit(unit))
-                : Duration.of(scheduled.fixedRate(), unit);
-        Assert.isTrue(
-                !period.isNegative(),
-                "a delay has no scheduled times that the replicas share; use cron or fixedRate, or replace @Once with"
-                        + " @LeaderOnly");
-        checkGap(period);
-        return new Rate(period);
+        var rate =
+                durationOf(placeholders.resolveStringValue(scheduled.fixedRateString()), scheduled.fixedRate(), unit);
+        var delay =
+                durationOf(placeholders.resolveStringValue(scheduled.fixedDelayString()), scheduled.fixedDelay(), unit);
+        String cron = placeholders.resolveStringValue(scheduled.cron());
+        if (!rate.isNegative() || !delay.isNegative()) {
+            var period = rate.isNegative() ? delay : rate;
+            checkGap(period);
+            return new Periods(period, rate.isNegative());
+        } else if (Scheduled.CRON_DISABLED.equals(cron)) {
+            return new Disabled();
+        }
+        Assert.hasText(cron, "it has no times that the replicas share; use cron, fixedRate or fixedDelay");
+        String zone = placeholders.resolveStringValue(scheduled.zone());
+        if (StringUtils.hasText(zone)) {
+            return Cron.of(cron, StringUtils.parseTimeZoneString(zone).toZoneId());
+        }
+        var expression = Cron.of(cron, ZoneId.systemDefault()).expression();
+        // The scheduler may not exist yet.
+        return (name, now) -> new Cron(expression, zoneOfScheduler.get()).jobAt(name, now);
+    }
+
+    /** The result is negative if neither form is set. */
+    private static Duration durationOf(String text, long number, ChronoUnit unit) {
+        return StringUtils.hasText(text)
+                ? DurationFormatterUtils.detectAndParse(text, DurationFormat.Unit.fromChronoUnit(unit))
+                : Duration.of(number, unit);
     }
 
     private static void checkGap(Duration gap) {
@@ -59,15 +67,17 @@ sealed interface Schedule {
         }
     }
 
-    /** Each replica counts from its own start, so the periods that they share count from 1970. */
-    record Rate(Duration period) implements Schedule {
+    /** Each replica counts a rate or a delay from its own start, so the periods that they share count from 1970. */
+    record Periods(Duration period, boolean isDelay) implements Schedule {
         @Override
         public Job jobAt(String name, Instant now) {
             long millis = now.toEpochMilli();
             // After a rollout, a run early in one period can be followed by one late in the next. A job is late after
             // one and a half intervals, which this interval makes two periods.
             var interval = period.multipliedBy(4).dividedBy(3);
-            return Job.every(name, interval).at(Instant.ofEpochMilli(millis - millis % period.toMillis()));
+            var job = Job.every(name, interval).at(Instant.ofEpochMilli(millis - millis % period.toMillis()));
+            // The same replica is the first in each period. If it always failed, no other would get to do the work.
+            return isDelay ? job.retryFailedWithoutWaiting() : job;
         }
     }
 

@@ -182,7 +182,7 @@ class GuardsTest {
         }
     }
 
-    private static ApplicationContextRunner application(Sidecar sidecar, Class<?> bean, Work work) {
+    static ApplicationContextRunner application(Sidecar sidecar, Class<?> bean, Work work) {
         return new ApplicationContextRunner()
                 .withUserConfiguration(Application.class)
                 .withBean(Sidecar.class, () -> sidecar)

@@ -24,8 +24,14 @@ class StartupTest {
         void run() {}
     }
 
-    static class Delay {
-        @Scheduled(fixedDelay = 60_000)
+    static class ShortDelay {
+        @Scheduled(fixedDelay = 9_000)
+        @Once("a")
+        void run() {}
+    }
+
+    static class OneTime {
+        @Scheduled(initialDelay = 60_000)
         @Once("a")
         void run() {}
     }
@@ -95,7 +101,8 @@ class StartupTest {
 
     @ParameterizedTest
     @CsvSource({
-        "Delay, use cron or fixedRate",
+        "ShortDelay, less than 10 seconds",
+        "OneTime, 'use cron, fixedRate or fixedDelay'",
         "FastRate, less than 10 seconds",
         "Private, cannot proxy",
         "FinalMethod, cannot proxy",
@@ -126,6 +133,7 @@ class StartupTest {
         "cron=*/30 * 9-17 * * *, uneven",
         "cron=*/45 * * * * *, uneven",
         "bellwether.api=localhost, BELLWETHER_API",
+        "bellwether.hangs-after=0, bellwether.hangs-after",
         "bellwether.enabled=false, bellwether.enabled"
     })
     void aWrongSettingStopsTheApplication(String property, String advice) {
