@@ -143,6 +143,15 @@ func (h *Hold) isShort() bool {
 	return h.ended == h.expired && h.deadline.Sub(h.began)-h.margin < shortHold
 }
 
+// isRemainder says whether the hold has expired, and the grant is only what is left of its validity. A sidecar that
+// cannot renew with its store goes on granting that. Comparing the two deadlines would mistake a faster request for a
+// renewal, so a new hold must outlast the old deadline.
+func (h *Hold) isRemainder(g grant) bool {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	return h.ended == h.expired && g.deadline().Sub(h.deadline) <= g.margin()
+}
+
 // endsIn returns the time until the hold ends, or why it has ended.
 func (h *Hold) endsIn() (time.Duration, error) {
 	h.mutex.Lock()

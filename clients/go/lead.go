@@ -45,8 +45,8 @@ func (s *Sidecar) LeadWith(ctx context.Context, work Work, options ...Option) er
 		c.log.Warn("bellwether: this process has another call of Lead, and only one can lead; " +
 			"start all work in one call, or give each work a lock of its own")
 	}
-	for wasShort := false; ; {
-		l := &leadership{call: c, owner: newUUID(), stopWithin: limit, wasShort: wasShort}
+	for last := (*Hold)(nil); ; {
+		l := &leadership{call: c, owner: newUUID(), stopWithin: limit, last: last}
 		how, err := c.run(ctx, l, func(ctx context.Context, hold *Hold) error {
 			l.hold = hold
 			return work(ctx, hold)
@@ -54,7 +54,7 @@ func (s *Sidecar) LeadWith(ctx context.Context, work Work, options ...Option) er
 		if !how.isLoss() {
 			return err
 		}
-		wasShort = l.hold.isShort()
+		last = l.hold
 	}
 }
 
@@ -77,8 +77,8 @@ type leadership struct {
 	stopWithin time.Duration
 	// Whether other settings would have made the sidecar wait longer for the work.
 	isPlannedStop atomic.Bool
-	// Whether the last hold was short. One short hold is no failure: the sidecar may have been away.
-	wasShort bool
+	// The hold that this call has lost before, or nil.
+	last *Hold
 	// The version of the last answer. Without it, the next answer comes at once.
 	seen string
 	// Whether the sidecar had no room for the last request to wait.
@@ -113,7 +113,8 @@ func (l *leadership) take(ctx context.Context) (grant, error) {
 		if err == nil && a.status == http.StatusOK {
 			l.noteAnswer()
 			g := a.grant()
-			if g.validity < shortestStart {
+			isRemainder := l.last != nil && l.last.Term == g.term && l.last.Epoch == g.epoch && l.last.isRemainder(g)
+			if isRemainder || g.validity < shortestStart {
 				err = fmt.Errorf("the answer is valid for only %v; the sidecar may not reach its store", g.validity)
 			} else if !g.isUsable() {
 				err = errTooLate
@@ -181,9 +182,11 @@ func (l *leadership) pause(last grant, err error) time.Duration {
 // Without an outcome, the sidecar takes it that no work is left, and keeps the lead.
 func (l *leadership) giveBack(ctx context.Context, how ending) {
 	target := "/leader?owner=" + l.owner
+	// One short hold is no failure: the sidecar may have been away.
+	isShortAgain := how == lost && l.last != nil && l.last.isShort() && l.hold.isShort()
 	if ctx.Err() != nil {
 		target += "&outcome=cancelled"
-	} else if how == failed || how == failedLate || how == lost && l.wasShort && l.hold.isShort() {
+	} else if how == failed || how == failedLate || isShortAgain {
 		target += "&outcome=failed"
 	}
 	l.release(target)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -52,6 +53,30 @@ func TestOnlyAnErrorWithinTheHoldEndsLead(t *testing.T) {
 		return late
 	}), own)
 	s.await(late.Error())
+}
+
+func TestAfterAnExpiryTheWorkStartsOnlyWithARenewalOrANewTerm(t *testing.T) {
+	t.Parallel()
+	// The term and the minutes of each answer.
+	answers := [][2]int{{7, 60}, {7, 15}, {7, 15}, {7, 60}, {7, 15}, {8, 12}}
+	var count atomic.Int32
+	s := serve(t, func(r *http.Request) reply {
+		if isRenewal(r) {
+			return reply{}
+		}
+		next := answers[count.Add(1)-1]
+		return leader(r, 200, next[0], next[1]*60_000)
+	})
+	var starts []int32
+	wantError(t, s.Lead(background, func(_ context.Context, hold *Hold) error {
+		if starts = append(starts, count.Load()); len(starts) < 3 {
+			hold.pass(45 * time.Minute)
+		}
+		return nil
+	}), nil)
+	if !slices.Equal(starts, []int32{1, 4, 6}) {
+		t.Errorf("the work has started with the answers %v", starts)
+	}
 }
 
 func TestShortHoldsInARowAndAnErrorAfterAnExpiryAreFailures(t *testing.T) {

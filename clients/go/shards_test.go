@@ -253,6 +253,22 @@ func TestAShardExpiresDuringAnOutageAndItsTermCanComeBack(t *testing.T) {
 	}
 }
 
+func TestAfterAnExpiryNoShardStartsUntilARenewalOrANewTerm(t *testing.T) {
+	g := join(t, listing("v1", terms{0: 10, 1: 11}), nil, MaxConcurrent(1))
+	s := g.started(1)[0]
+	for _, news := range []reply{listing("v2", terms{0: 10, 1: 11}), listingFor(720_000, 1, "v3", terms{0: 12, 1: 13})} {
+		version := fmt.Sprint("remainder", s.Index)
+		g.change(listingFor(900_000, 1, version, terms{0: 10, 1: 11}), "seen="+version)
+		s.pass(45 * time.Minute)
+		s.end <- nil
+		if g.answer(storeAway); len(g.starts) > 0 {
+			t.Fatal("work has started without a renewal")
+		}
+		g.reply.Store(&news)
+		s = g.started(1)[0]
+	}
+}
+
 func TestNoShardStartsOnALateOrShortAnswer(t *testing.T) {
 	c, _ := (&Sidecar{API: "unix:/unused"}).newCall("a", nothing)
 	_, pool := newWorkerPool(background, c, untilDone, limits{maxConcurrent: 1})

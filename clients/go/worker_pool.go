@@ -51,6 +51,8 @@ type workerPool struct {
 	// The indexes of the turns whose term is left out, while the sidecar may keep that index for this owner.
 	busy  map[int]bool
 	stall stall
+	// The last turn whose hold has expired. All shards share one validity, so it speaks for all of them.
+	lastExpired *turn
 	// When all work should have returned. It is zero until the first report that says that the call ends.
 	stopBy time.Time
 	// It ends the context of the last report.
@@ -199,7 +201,7 @@ func (w *workerPool) review(r *review, isLeaving bool) {
 		return
 	}
 	turns := w.turns
-	if !w.grant.isWorthStarting() {
+	if !w.mayStart() {
 		turns = nil // In an outage no shard could start anyway.
 	}
 	for index, s := range w.shards {
@@ -278,8 +280,16 @@ func (w *workerPool) queue(s *shard) {
 }
 
 // The caller has the mutex.
+func (w *workerPool) mayStart() bool {
+	if t := w.lastExpired; t != nil && t.shard == w.shards[t.shard.index] && t.hold.isRemainder(w.grant) {
+		return false
+	}
+	return w.grant.isWorthStarting()
+}
+
+// The caller has the mutex.
 func (w *workerPool) startDue() {
-	for len(w.due) > 0 && len(w.turns) < w.maxConcurrent && w.leaving.Err() == nil && w.grant.isWorthStarting() {
+	for len(w.due) > 0 && len(w.turns) < w.maxConcurrent && w.leaving.Err() == nil && w.mayStart() {
 		w.start(w.due[0])
 		w.due = w.due[1:]
 	}
@@ -358,7 +368,10 @@ func (w *workerPool) returned(t *turn) {
 	if len(w.returns) == 0 {
 		w.returns <- struct{}{}
 	}
-	if t.hold.end(context.Canceled) == context.Canceled {
+	switch t.hold.end(context.Canceled) {
+	case w.expired:
+		w.lastExpired = t
+	case context.Canceled:
 		s.rest = time.AfterFunc(restAfter(s.failures), func() {
 			w.locked(func() {
 				s.rest = nil

@@ -50,7 +50,7 @@ const { setTimeout, clearTimeout } = timers;
  * @template T
  * @typedef {{ end: "returned", value: T }
  *   | { end: "failed" | "cancelled", error: unknown }
- *   | { end: "lost", error: LostError, afterExpiry?: "returned" | "failed", isShort: boolean }} Outcome
+ *   | { end: "lost", error: LostError, afterExpiry?: "returned" | "failed", lifetime: Lifetime }} Outcome
  */
 
 /**
@@ -87,6 +87,12 @@ export const isWorthStarting = (grant) => grant.validFor >= START_VALIDITY && is
  * @param {Grant} grant
  */
 export const isLate = (grant) => grant.validFor >= START_VALIDITY && !isFresh(grant);
+
+/**
+ * @param {import("./answer.js").Fence} fence
+ * @param {import("./answer.js").Fence | undefined} other
+ */
+export const isSameTerm = ({ term, epoch }, other) => other?.term === term && other.epoch === epoch;
 
 /** When a hold ends. It has no timer: an Alarm must call `endsIn`. */
 export class Lifetime {
@@ -125,6 +131,16 @@ export class Lifetime {
   /** Whether it has expired soon after it began. */
   isShort() {
     return this.hasExpired && this.#left(this.#began) < SHORT_HOLD;
+  }
+
+  /**
+   * Whether it has expired, and the grant is only what is left of its validity. A sidecar that cannot renew with its
+   * store goes on granting that. Comparing the two deadlines would mistake a faster request for a renewal, so a new
+   * hold must outlast the old deadline.
+   * @param {Grant} grant
+   */
+  isRemainder({ from, validFor }) {
+    return this.hasExpired && from + validFor - quarter(validFor) <= this.#deadline;
   }
 
   /** Infinity once it has ended. */
@@ -303,11 +319,11 @@ async function judge(call, lifetime, hold, work) {
       call.warn(`the work has failed after its hold had ended: ${inspect(error)}`);
       const lost = new LostError(lifetime.ended.message, { cause: error });
       if (lifetime.hasExpired) afterExpiry = "failed";
-      return { end: "lost", error: lost, afterExpiry, isShort: lifetime.isShort() };
+      return { end: "lost", error: lost, afterExpiry, lifetime };
     }
   }
   if (call.signal?.aborted || !lifetime.ended) return { end: "cancelled", error: call.signal?.reason };
-  return { end: "lost", error: lifetime.ended, afterExpiry, isShort: lifetime.isShort() };
+  return { end: "lost", error: lifetime.ended, afterExpiry, lifetime };
 }
 
 /**

@@ -4,7 +4,7 @@ import { HOUR, now } from "./clock.js";
 import { duration } from "./connection.js";
 import { SettingError } from "./errors.js";
 import { reportExitOf } from "./exit.js";
-import { isWorthStarting, quarter, RENEW_MIN, resultOf, runWork } from "./hold.js";
+import { isSameTerm, isWorthStarting, quarter, RENEW_MIN, resultOf, runWork } from "./hold.js";
 import { checkDuration, checkOptions, checkWork, STOP_WITHIN } from "./settings.js";
 
 /** After so many such answers in a row, neither the end of a lease nor one pause explains them. */
@@ -29,6 +29,8 @@ const AFTER_A_PLANNED_STOP =
  * @property {AbortSignal} [signal] Ends the wait, or tells the work to stop. The call rejects with its reason.
  */
 
+/** @typedef {import("./answer.js").Fence & { lifetime: import("./hold.js").Lifetime }} LostHold */
+
 /**
  * @template T
  * @param {import("./call.js").Client} client
@@ -44,7 +46,8 @@ export async function lead(client, work, options = {}) {
     checkDuration("stopWithin", stopWithin, 0, HOUR);
     return stopWithin;
   });
-  let wasShort = false;
+  /** @type {LostHold | undefined} */
+  let last;
   for (;;) {
     const call = new Call(client, SUBJECT, options.signal);
     let mayHold = true;
@@ -52,7 +55,7 @@ export async function lead(client, work, options = {}) {
     let failure;
     try {
       if (client.leaders++ > 0) call.warn(SECOND_CALL);
-      const right = await take(call, stopWithin).catch((error) => {
+      const right = await take(call, stopWithin, last).catch((error) => {
         mayHold = !(error instanceof SettingError);
         call.givesUp(error);
         throw error;
@@ -61,11 +64,11 @@ export async function lead(client, work, options = {}) {
       if (outcome.end === "failed") call.warn(`the work has failed, so the call ends: ${inspect(outcome.error)}`);
       if (outcome.end === "returned") reportExitOf(call);
       if (outcome.end !== "lost") return resultOf(outcome);
-      const { afterExpiry, isShort } = outcome;
+      const { afterExpiry, lifetime } = outcome;
       if (afterExpiry === "returned") call.warn(RETURNED_LATE);
       // One short hold is no failure, because the sidecar may have been away.
-      if (afterExpiry === "failed" || (isShort && wasShort)) failure = "failed";
-      wasShort = isShort;
+      if (afterExpiry === "failed" || (lifetime.isShort() && last?.lifetime.isShort())) failure = "failed";
+      last = { ...right.numbers, lifetime };
     } catch (error) {
       failure = "failed";
       throw error;
@@ -105,18 +108,20 @@ async function poll(call, seen, wait, signal, stopWithin) {
 /**
  * @param {Call} call
  * @param {number} stopWithin
+ * @param {LostHold | undefined} last
  * @returns {Promise<import("./hold.js").Right>}
  */
-async function take(call, stopWithin) {
+async function take(call, stopWithin, last) {
   /** @type {string | undefined} */
   let seen;
   let shortAnswers = 0;
   for (;;) {
     const state = await poll(call, seen, LONG_POLL, call.signal);
-    if (state?.grant && isWorthStarting(state.grant)) {
+    const isRemainder = state?.grant && last && isSameTerm(last, state.fence) && last.lifetime.isRemainder(state.grant);
+    if (state?.grant && !isRemainder && isWorthStarting(state.grant)) {
       return rightOf(call, state.grant, state.fence, state.version, stopWithin);
     }
-    shortAnswers = state?.grant ? shortAnswers + 1 : 0;
+    shortAnswers = state?.grant && !isRemainder ? shortAnswers + 1 : 0;
     if (shortAnswers === SHORT_ANSWERS) {
       call.warn("the answers end before the work can start; raise --answer-validity, or block the event loop less");
     }
@@ -154,8 +159,7 @@ function rightOf(call, grant, fence, version, stopWithin) {
       if (state.stopping || (!state.grant && stopWithin === 0)) advice = AFTER_A_PLANNED_STOP;
       const next = state.grant ?? state.stopping;
       if (!next) return NOT_LEADING;
-      const isSameTerm = state.fence.term === fence.term && state.fence.epoch === fence.epoch;
-      if (state.grant && !isSameTerm) return "a new term has begun";
+      if (state.grant && !isSameTerm(fence, state.fence)) return "a new term has begun";
       version = state.version;
       validFor = next.validFor;
       return next;

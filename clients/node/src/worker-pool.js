@@ -1,6 +1,6 @@
 import { inspect } from "node:util";
 import { Alarm, now } from "./clock.js";
-import { freshFor, isCancellation, isWorthStarting, Lifetime } from "./hold.js";
+import { freshFor, isCancellation, isSameTerm, isWorthStarting, Lifetime } from "./hold.js";
 import { Review } from "./review.js";
 
 /** Work that returns at once must not cause a busy loop. */
@@ -69,6 +69,11 @@ export class WorkerPool {
    * @type {Set<number>}
    */
   #busy = new Set();
+  /**
+   * The last turn whose hold has expired. All shards share one validity, so it speaks for all of them.
+   * @type {Turn | undefined}
+   */
+  #expired;
   /** @type {Stall} */
   #stall = { since: now() };
   #stopBy = Infinity;
@@ -161,7 +166,12 @@ export class WorkerPool {
    * @param {Turn} turn
    */
   #checkMove(review, turn) {
-    if (turn.shard !== this.#shards.get(turn.shard.numbers.index) && !this.#call.isDouble) review.leftOut(turn);
+    if (this.#isLeftOut(turn) && !this.#call.isDouble) review.leftOut(turn);
+  }
+
+  /** @param {Turn} turn */
+  #isLeftOut({ shard }) {
+    return shard !== this.#shards.get(shard.numbers.index);
   }
 
   /** @param {Review} review */
@@ -177,7 +187,7 @@ export class WorkerPool {
   accept(fences, grant, stopping) {
     this.#grant = grant;
     for (const [index, shard] of this.#shards) {
-      if (isTermOf(shard, fences.get(index))) continue;
+      if (isSameTerm(shard.numbers, fences.get(index))) continue;
       clearTimeout(shard.rest);
       this.#shards.delete(index);
       this.#due.delete(shard);
@@ -191,7 +201,9 @@ export class WorkerPool {
       }
       turn.lifetime.end("the shard moves to another owner");
       const kept = stopping?.get(index);
-      if (kept && isTermOf(turn.shard, kept)) turn.deadline = Math.max(turn.deadline, grant.from + kept.validFor);
+      if (kept && isSameTerm(kept, turn.shard.numbers)) {
+        turn.deadline = Math.max(turn.deadline, grant.from + kept.validFor);
+      }
       // Calls that hang for shards that are gone must not fill the list.
       if (kept || !stopping || now() < turn.deadline) this.#busy.add(index);
     }
@@ -218,6 +230,8 @@ export class WorkerPool {
   }
 
   #mayStart() {
+    const last = this.#expired;
+    if (last && !this.#isLeftOut(last) && last.lifetime.isRemainder(this.#grant)) return false;
     return this.#call.isDouble || isWorthStarting(this.#grant);
   }
 
@@ -274,6 +288,7 @@ export class WorkerPool {
     this.#warnOf(review);
     const mustRest = !hold.signal.aborted;
     lifetime.end("the work has returned");
+    if (lifetime.hasExpired) this.#expired = turn;
     this.#turns.delete(index);
     this.#stall = { since: now() };
     if (this.#busy.delete(index) && this.#busy.size <= INDEXES_MAX) this.#outdated.abort();
@@ -310,12 +325,6 @@ export class WorkerPool {
     this.#outdated.abort();
   }
 }
-
-/**
- * @param {Shard} shard
- * @param {import("./answer.js").Fence | undefined} fence
- */
-const isTermOf = ({ numbers }, fence) => fence?.term === numbers.term && fence.epoch === numbers.epoch;
 
 /** @param {Set<number>} indexes */
 const lowest = (indexes) => [...indexes].sort((a, b) => a - b).slice(0, INDEXES_MAX);

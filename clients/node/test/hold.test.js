@@ -95,6 +95,20 @@ test("leadership runs the work again after each kind of loss, under a new owner"
   assert.equal(new Set(requests.filter(givesBack).map(({ query }) => query.owner)).size, 4);
 });
 
+test("after an expiry, the leader's work starts only with a renewal or a new term", async (t) => {
+  const remainder = { valid_for_ms: 1000 };
+  const answers = [{}, remainder, remainder, {}, remainder, { term: 8, valid_for_ms: 800 }];
+  const { sidecar, clock } = await stage(t, (request) => {
+    if (givesBack(request)) return grant(request);
+    if (!request.query.seen) return grant(request, { valid_for_ms: 4000, ...answers.shift() });
+  });
+  const starts = [];
+  await sidecar.leadership((hold) => {
+    if (starts.push(hold.remaining()) < 3) clock.now += 3000;
+  });
+  assert.deepEqual(starts, [4000, 4000, 800]);
+});
+
 test("only an error within the hold ends leadership", async (t) => {
   let starts = 0;
   const { sidecar, warnings } = await stage(t, (request) =>

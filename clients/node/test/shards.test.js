@@ -258,6 +258,22 @@ test("a hold expires during an outage, and its term can come back", async (t) =>
   assert.match(warnings[0], /not renewed in time.*the store is away/);
 });
 
+test("after an expiry, no shard starts until a renewal or a new term", async (t) => {
+  const { answer, starts, clock } = await join(t, undefined, { maxConcurrent: 1 });
+  const same = (validFor) => listing("v1", { 0: 10, 1: 11 }, { validFor });
+  await answer(same(4000));
+  for (const news of [same(4000), listing("v2", { 0: 12, 1: 13 }, { validFor: 800 })]) {
+    const count = starts.length;
+    clock.now += 3000;
+    await answer(AWAY);
+    starts.at(-1).end();
+    await answer(same(1000));
+    assert.equal(starts.length, count);
+    await answer(news);
+    assert.equal(starts.length, count + 1);
+  }
+});
+
 test("no work starts on a late or short answer", async (t) => {
   const { answer, starts, clock, asked, warnings } = await join(t);
   await asked(1);

@@ -107,6 +107,14 @@ class Hold:
     def _is_short(self) -> bool:
         return self._why_ended == EXPIRED and self._ends() - self._began < SHORT_HOLD
 
+    def _is_remainder(self, grant: Grant) -> bool:
+        """Whether the hold has expired, and the grant is only what is left of its validity.
+
+        A sidecar that cannot renew with its store goes on granting that. Comparing the two deadlines would mistake a
+        faster request for a renewal, so a new hold must outlast the old deadline.
+        """
+        return self._why_ended == EXPIRED and grant.ends() <= self._deadline
+
     def _extend(self, grant: Grant) -> None:
         self._kept_until = max(self._kept_until, grant.given + grant.validity)
         if grant.is_stopping:

@@ -148,6 +148,8 @@ class Keeper:
                 if not grant:
                     return False
                 hold = self._granted = Hold(grant)
+                if isinstance(self.right, Leader):
+                    self.right.contact.last_lead = hold
             except Aborted:
                 raise
             except Exception as error:

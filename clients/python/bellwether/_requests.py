@@ -9,6 +9,7 @@ from urllib.parse import quote, urlencode
 
 from ._clock import Clock
 from ._errors import SettingError, Unavailable, warn
+from ._hold import Hold
 from ._http import Connection, Foreign, Transport
 from ._settings import Address
 
@@ -59,6 +60,8 @@ class Contact:
     has_answered: bool = False
     # The process id of each call that leads or waits to. A forked child inherits those of its parent.
     leaders: list[int] = field(default_factory=list)
+    # It outlives its call, because the application may enter a `with` block in a loop.
+    last_lead: Hold | None = None
 
 
 @dataclass

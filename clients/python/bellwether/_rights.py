@@ -170,8 +170,10 @@ class Leader(Right):
             answer = self._poll(LONGEST_WAIT)
             useless = useless + 1 if answer.status == 200 else 0
             if answer.status == 200:
-                grant = _grant(answer)
-                if grant.validity >= SHORTEST_VALIDITY and grant.is_fresh():
+                grant, last = _grant(answer), self.contact.last_lead
+                if last and (last.term, last.epoch) == (grant.term, grant.epoch) and last._is_remainder(grant):
+                    useless = 0
+                elif grant.validity >= SHORTEST_VALIDITY and grant.is_fresh():
                     return grant
                 if useless == self.USELESS_ANSWERS:
                     warn("leadership: the answers end before the work can start; raise %s", self.VALIDITY)

@@ -6,7 +6,7 @@ import heapq
 import math
 from dataclasses import dataclass
 
-from ._hold import RETURNED, Hold
+from ._hold import EXPIRED, RETURNED, Hold
 from ._listing import NO_SHARDS, Fence, Listing
 
 # Work that returns at once must not cause a busy loop.
@@ -60,6 +60,8 @@ class Schedule:
         # A heap of the shards without a turn: when each is due, and its index.
         self.waiting: list[tuple[float, int]] = []
         self.last_start = -math.inf
+        # The last turn whose hold has expired. All shards share one validity, so it speaks for all of them.
+        self._expired: Turn | None = None
 
     def is_left_out(self, turn: Turn) -> bool:
         return turn.shard is not self.shards.get(turn.hold.index)
@@ -89,6 +91,8 @@ class Schedule:
 
     def next_start(self) -> float:
         """Without a time, only an answer or the end of a turn lets work start."""
+        if (last := self._expired) and not self.is_left_out(last) and last.hold._is_remainder(self.listing.grant):
+            return math.inf
         return self.waiting[0][0] if self.waiting and not self.is_full() and self.listing.is_usable() else math.inf
 
     def begin_turns(self, now: float) -> list[Turn]:
@@ -115,6 +119,8 @@ class Schedule:
         hold, shard = turn.hold, turn.shard
         hold._end(RETURNED)
         turn.is_working, shard.due_at = False, now
+        if hold._why_ended == EXPIRED:
+            self._expired = turn
         is_in_time = hold._why_ended == RETURNED
         if turn.has_recovered(now) or (is_in_time and not has_failed):
             shard.failures = shard.rest_after_failure = 0

@@ -142,6 +142,23 @@ class Leadership(Case):
         lead()
         self.assertRegex(" ".join(sorted(self.warnings)), "raise the sidecar's --answer-validity.*called again")
 
+    def test_after_an_expiry_the_work_starts_only_with_a_renewal_or_a_new_term(self) -> None:
+        news, terms = [yes(), yes(term=8, valid_for_ms=LONG * 200)], []
+
+        @self.sidecar.leadership()
+        def lead() -> None:
+            self.assertEqual(self.script, [])
+            self.silence()
+            terms.append(bellwether.current().term)
+            if news:
+                self.script = [*[yes(valid_for_ms=LONG * 250)] * 20, news.pop(0)]
+                self.skipped += LONG * 3 / 4
+
+        self.script = [yes()]
+        lead()
+        self.assertEqual(terms, [7, 7, 8])
+        self.assertNotIn("before the work can start", " ".join(self.warnings))
+
     def test_short_holds_in_a_row_and_an_error_after_an_expiry_are_failures(self) -> None:
         self.patch("bellwether._hold.SHORT_HOLD", LONG)
         short, long, passed_on = yes(), yes(valid_for_ms=2000 * LONG), asyncio.CancelledError()

@@ -76,6 +76,20 @@ class Threads(Member):
         self.assertEqual([(hold.term, hold.valid()) for hold in self.started()], [(10, True)])
         self.assertEqual(sum("not renewed in time" in warning for warning in self.warnings), 1)
 
+    def test_after_an_expiry_no_shard_starts_until_a_renewal_or_a_new_term(self) -> None:
+        self.join(max_concurrent=1)
+        self.answer(listing("v1", {0: 10, 1: 11}))
+        (hold,) = self.started()
+        for news in (listing("v1", {0: 10, 1: 11}), listing("v2", {0: 12, 1: 13}, valid_for_ms=LONG * 200)):
+            self.skipped += hold.remaining() - LONG / 4
+            self.answer(AWAY)
+            self.may_return[hold].set()
+            for _ in range(20):
+                self.answer(listing("v1", {0: 10, 1: 11}, valid_for_ms=LONG * 250))
+            self.assertEqual(self.starts.qsize(), 0)
+            self.answer(news)
+            (hold,) = self.started()
+
     def test_the_loss_is_signalled_while_the_first_renewal_hangs(self) -> None:
         def work() -> None:
             bellwether.current().on_lost(self.stop.set)
