@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"path"
 	"reflect"
+	"regexp"
 	"runtime"
 	"strings"
 	"time"
@@ -54,20 +55,20 @@ type Job struct {
 }
 
 // Validate returns an [ErrSetting] for what [Once] would refuse without asking the sidecar. Call it when the program
-// starts, so that a mistake does not wait until the job is due. Only the sidecar checks the values in Schedule, and
-// the name in Timezone.
+// starts, so that a mistake does not wait until the job is due. Only the sidecar refuses a Timezone that does not
+// exist, a range that runs backwards, and a Schedule that is never due.
 func (j Job) Validate() error {
 	var why string
-	switch {
+	switch fault := faultOf(j.Schedule); {
 	case j.Name == "" || len(j.Name) > longestJobName || strings.Trim(j.Name, "-_") != j.Name ||
 		strings.Trim(j.Name, "abcdefghijklmnopqrstuvwxyz0123456789-_") != "":
 		why = `Name is not valid; use up to 63 of a-z, 0-9, "-" and "_", with a letter or digit at both ends`
 	case (j.Schedule == "") == (j.Every == 0):
 		why = "it has both or neither of Schedule and Every; set one"
-	case j.Schedule != "" && !isSchedule(strings.Fields(j.Schedule)):
-		why = fmt.Sprintf(`Schedule: %q is not valid; use five fields such as "0 2 * * *", or Every`, j.Schedule)
-	case j.Schedule != "" && j.Timezone == "":
-		why = `Timezone is missing; set the zone in which your scheduler reads Schedule, such as "UTC"`
+	case j.Schedule != "" && fault != "":
+		why = fmt.Sprintf("Schedule: %q %s", j.Schedule, fault)
+	case j.Schedule != "" && !zoneName.MatchString(j.Timezone):
+		why = fmt.Sprintf(`Timezone: %q is no name; set your scheduler's zone, such as "Europe/Berlin"`, j.Timezone)
 	case j.Schedule == "" && j.Timezone != "":
 		why = "Timezone has no effect with Every; leave it out"
 	case j.Schedule == "" && (j.Every < shortestEvery || j.Every > longestEvery):
@@ -80,8 +81,35 @@ func (j Job) Validate() error {
 	return newError(ErrSetting, "the job %q: %s", j.Name, why)
 }
 
-func isSchedule(fields []string) bool {
-	return len(fields) == 5 || len(fields) == 1 && strings.HasPrefix(fields[0], "@")
+var (
+	// The zone database of this machine may lack names that the sidecar knows, so only the form is checked.
+	zoneName     = regexp.MustCompile(`^[A-Za-z][\w+/-]*$`)
+	scheduleName = regexp.MustCompile(`^@(hourly|daily|midnight|weekly|monthly|yearly|annually)$`)
+	// What an error calls each field of a crontab, and the pattern of its values.
+	crontabFields = []struct{ name, values string }{
+		{"minute (0-59)", `[1-5]?\d`},
+		{"hour (0-23)", `1?\d|2[0-3]`},
+		{"day of month (1-31)", `[1-9]|[12]\d|3[01]`},
+		{"month (1-12 or jan-dec)", `[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec`},
+		{"weekday (0-7 or sun-sat, but 7 for sun at the end of a range)", `[0-7]|sun|mon|tue|wed|thu|fri|sat`},
+	}
+)
+
+// faultOf returns why the sidecar would refuse the schedule, or "" if it finds no reason.
+func faultOf(schedule string) string {
+	fields := strings.Fields(strings.ToLower(schedule))
+	if scheduleName.MatchString(strings.Join(fields, " ")) {
+		return ""
+	} else if len(fields) != len(crontabFields) {
+		return `is not valid; use five fields such as "0 2 * * *", or @hourly, @daily, @weekly, @monthly or @yearly`
+	}
+	for at, field := range crontabFields {
+		item := fmt.Sprintf(`(%[1]s|(\*|%[1]s-%[1]s)(/0*[1-9]\d*)?)`, "0*("+field.values+")")
+		if strings.Contains(fields[at], "-sun") || !regexp.MustCompile("^"+item+"(,"+item+")*$").MatchString(fields[at]) {
+			return "has a wrong " + field.name + "; use the forms 1,3 or 1-5 or 1-5/2 or * or */2"
+		}
+	}
+	return ""
 }
 
 // Once runs work, unless another process has this run of the job. It is no scheduler: call it on every replica when

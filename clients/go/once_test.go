@@ -27,7 +27,8 @@ func TestARenewalRepeatsTheStartUntilItIsRefused(t *testing.T) {
 		}
 		return reply{200, `{"yours":true,"by":"web-0","slot":"2026-12-20T02:00:00Z","warning":"another schedule"}`}
 	})
-	job := Job{Name: "report", Schedule: "0 2 * * *", Timezone: "Etc/GMT+1", TTL: 2 * time.Second}
+	const unusual = " 00,59\t0-23/2 */31 JAN-dec,12 sun-7"
+	job := Job{Name: "report", Schedule: unusual, Timezone: "etc/gmt+1", TTL: 2 * time.Second}
 	ran, err := s.Once(background, job, func(ctx context.Context, hold *Hold) error {
 		isWorking.Store(true)
 		eventually(t, "the refusal", func() bool { return renewals.Load() > 1 })

@@ -56,6 +56,15 @@ func TestWrongSettingsSendNothing(t *testing.T) {
 		_, err := s.Once(background, job, never(t))
 		wantError(t, err, ErrSetting, setting)
 	}
+	for schedule, cause := range map[string]string{
+		"@dayly": "@daily", "0/5 * * * *": "minute", "*/0 * * * *": "minute", "1, * * * *": "minute", "0 24 * * *": "hour",
+		"0 0 ? * 1": "day of month", "0 0 * mon *": "jan-dec", "0 0 * * 5L": "weekday", "0 0 * * Sat-Sun": "weekday",
+	} {
+		wantError(t, Job{Name: "a", Schedule: schedule, Timezone: "UTC"}.Validate(), ErrSetting, "Schedule", cause)
+	}
+	for _, zone := range []string{"+02:00", "America/New York"} {
+		wantError(t, Job{Name: "a", Schedule: "@Midnight", Timezone: zone}.Validate(), ErrSetting, "Timezone")
+	}
 	for _, k := range kinds {
 		wantError(t, k.call(background, s.Sidecar, nil), ErrSetting, "nil")
 		wantError(t, k.call(background, &Sidecar{API: s.API, StartTimeout: -1}, never(t)), ErrSetting, "StartTimeout")

@@ -8,6 +8,15 @@ import { check, checkDuration, checkOptions, checkWork } from "./settings.js";
 
 /** The sidecar's own limits. */
 const [NAME, TTL_MIN, EVERY_MIN, EVERY_MAX] = [/^[a-z\d]([a-z\d_-]{0,61}[a-z\d])?$/, 2000, 10_000, 366 * 24 * HOUR];
+const SCHEDULE_NAME = /^@(hourly|daily|midnight|weekly|monthly|yearly|annually)$/i;
+/** What an error calls each field of a crontab, and the pattern of its values. */
+const FIELDS = [
+  ["minute (0-59)", "[1-5]?\\d"],
+  ["hour (0-23)", "1?\\d|2[0-3]"],
+  ["day of month (1-31)", "[1-9]|[12]\\d|3[01]"],
+  ["month (1-12 or jan-dec)", "[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec"],
+  ["weekday (0-7 or sun-sat, but 7 for sun at the end of a range)", "[0-7]|sun|mon|tue|wed|thu|fri|sat"],
+];
 /** A run outlasts the election of a new leader in the store. */
 const TTL = 30_000;
 /** Each request is a write to the store. */
@@ -95,11 +104,32 @@ function readTimes({ schedule, timezone, every }) {
     checkDuration("every", every, EVERY_MIN, EVERY_MAX);
     return { every: duration(every) };
   }
+  const text = readSchedule(schedule);
+  // The zone database of this Node.js may lack names that the sidecar knows, so only the form is checked.
+  const isZone = typeof timezone === "string" && /^[a-z][\w+/-]*$/i.test(timezone);
+  check(isZone, "timezone", timezone, `the name of the scheduler's zone, such as "Europe/Berlin"`);
+  return { schedule: text, timezone };
+}
+
+/**
+ * The sidecar sees a schedule only when the job is due, which can be weeks after a deployment.
+ * @param {unknown} schedule
+ */
+function readSchedule(schedule) {
   // Schedulers for Node.js allow the seconds in front. Second 0 means the same as five fields.
-  const fields = /^(?:0\s+)?(\S+(?:\s+\S+){4})$|^@\w+$/.exec(typeof schedule === "string" ? schedule.trim() : "");
-  check(fields, "schedule", schedule, 'five fields such as "0 2 * * *", a name such as "@daily", or every');
-  check(typeof timezone === "string" && timezone, "timezone", timezone, `the scheduler's zone, such as "UTC"`);
-  return { schedule: fields?.[1] ?? schedule, timezone };
+  const text = typeof schedule === "string" ? schedule.trim().replace(/^0\s+(?=\S+(\s+\S+){4}$)/, "") : "";
+  if (SCHEDULE_NAME.test(text)) return text;
+  const fields = text.toLowerCase().split(/\s+/);
+  const wanted = 'five fields such as "0 2 * * *", or @hourly, @daily, @weekly, @monthly or @yearly, or every';
+  check(fields.length === FIELDS.length, "schedule", schedule, wanted);
+  for (const [at, [name, values]] of FIELDS.entries()) {
+    const value = `0*(${values})`;
+    const form = new RegExp(`^(${value}|(\\*|${value}-${value})(/0*[1-9]\\d*)?)$`);
+    const field = fields[at] ?? "";
+    const isRight = !field.includes("-sun") && field.split(",").every((item) => form.test(item));
+    check(isRight, "schedule", schedule, `a valid ${name} in the forms 1,3 or 1-5 or 1-5/2 or * or */2`);
+  }
+  return text;
 }
 
 /** One start of a job. */

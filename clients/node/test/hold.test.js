@@ -132,8 +132,8 @@ test("a second call of leadership in one process warns", async (t) => {
 
 test("a sixth field is accepted if it is second 0", async (t) => {
   const { sidecar, requests } = await stage(t);
-  await sidecar.once("name", { schedule: "0 */5 * * * *", timezone: "UTC" }, () => {})();
-  assert.equal(requests[0].query.schedule, "*/5 * * * *");
+  await sidecar.once("name", { schedule: "0 00,59\t0-23/2 */31 JAN-dec,12 sun-7 ", timezone: "utc" }, () => {})();
+  assert.equal(requests[0].query.schedule, "00,59\t0-23/2 */31 JAN-dec,12 sun-7");
 });
 
 for (const [kind, call] of Object.entries(KINDS)) {

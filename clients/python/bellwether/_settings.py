@@ -16,6 +16,15 @@ Duration = Union[float, timedelta]
 
 # The sidecar's limit for `valid_for`, `ttl` and `stop_within`.
 HOUR = 3600
+SCHEDULE_NAME = "@(hourly|daily|midnight|weekly|monthly|yearly|annually)"
+# What an error calls each field of a crontab, and the pattern of its values.
+FIELDS = {
+    "minute (0-59)": r"[1-5]?\d",
+    "hour (0-23)": r"1?\d|2[0-3]",
+    "day of month (1-31)": r"[1-9]|[12]\d|3[01]",
+    "month (1-12 or jan-dec)": "[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec",
+    "weekday (0-7 or sun-sat, but 7 for sun at the end of a range)": "[0-7]|sun|mon|tue|wed|thu|fri|sat",
+}
 
 
 class Address(NamedTuple):
@@ -119,7 +128,7 @@ def job_name(name: object) -> str:
     raise SettingError(f"name: {name!r} cannot name a job; use 1 to 63 of a-z and 0-9, with - or _ only in between")
 
 
-def job_times(schedule: object, timezone: object, every: object) -> dict[str, str]:
+def job_times(schedule: Any, timezone: object, every: object) -> dict[str, str]:
     """The parameters that tell the sidecar when a job is due."""
     if (schedule is None) == (every is None):
         raise SettingError("schedule, every: a job needs exactly one of them, such as '0 2 * * *' or every=3600")
@@ -127,8 +136,27 @@ def job_times(schedule: object, timezone: object, every: object) -> dict[str, st
         if timezone is not None:
             raise SettingError("timezone: it has no effect with every; remove it, or give a schedule")
         return {"every": milliseconds(seconds("every", every, 10, 366 * 86400))}
-    if not isinstance(schedule, str) or not re.fullmatch(r"\s*(@\w+|\S+(\s+\S+){4})\s*", schedule):
-        raise SettingError(f"schedule: {schedule!r} is no schedule; give the five fields of a crontab, or '@daily'")
-    if not isinstance(timezone, str) or not timezone:
-        raise SettingError(f"timezone: {timezone!r} is no name; give your scheduler's zone as text, such as 'UTC'")
+    check_schedule(schedule)
+    # The zone database of this machine may lack names that the sidecar knows, so only the form is checked.
+    if not isinstance(timezone, str) or not re.fullmatch(r"[A-Za-z][\w+/-]*", timezone, re.A):
+        raise SettingError(f"timezone: {timezone!r} is no name; give your scheduler's zone, such as 'Europe/Berlin'")
     return {"schedule": schedule, "timezone": timezone}
+
+
+def check_schedule(schedule: object) -> None:
+    """The sidecar sees a schedule only when the job is due, which can be weeks after a deployment."""
+    fields = schedule.lower().split() if isinstance(schedule, str) else []
+    if re.fullmatch(SCHEDULE_NAME, " ".join(fields)):
+        return
+    if len(fields) != len(FIELDS):
+        raise SettingError(
+            f"schedule: {schedule!r} is no schedule; give the five fields of a crontab, without seconds, "
+            "or @hourly, @daily, @weekly, @monthly or @yearly"
+        )
+    for field, (name, values) in zip(fields, FIELDS.items()):
+        value = f"0*({values})"
+        form = rf"{value}|(\*|{value}-{value})(/0*[1-9]\d*)?"
+        if "-sun" in field or not all(re.fullmatch(form, item, re.A) for item in field.split(",")):
+            raise SettingError(
+                f"schedule: {schedule!r} has a wrong {name}; use the forms 1,3 or 1-5 or 1-5/2 or * or */2"
+            )

@@ -28,8 +28,10 @@ class Arguments(Case):
             (bellwether.lock, {"name": "a"}, "of", [0, 1025, 1.5, True]),
             (bellwether.lock, {"name": "a"}, "valid_for", [0, 5000, None]),
             (bellwether.once, daily, "name", ["", "A", "a/b", "a\n", "-a", "a" * 64]),
-            (bellwether.once, daily, "schedule", [None, "", "0 0 2 * * *", 60]),
-            (bellwether.once, daily, "timezone", [None, "", 1]),
+            (bellwether.once, daily, "schedule", [None, "", "0 0 2 * * *", 60, "@dayly"]),
+            (bellwether.once, daily, "schedule", ["0/5 * * * *", "*/0 * * * *", "1, * * * *", "0 24 * * *"]),
+            (bellwether.once, daily, "schedule", ["0 0 ? * 1", "0 0 * mon *", "0 0 * * 5L", "0 0 * * Sat-Sun"]),
+            (bellwether.once, daily, "timezone", [None, "", 1, "+02:00", "America/New York"]),
             (bellwether.once, daily, "ttl", [1, math.inf, timedelta(days=1)]),
             (bellwether.once, daily, "every", [60]),
             (bellwether.once, daily, "retry_failed", ["false", None]),
@@ -46,6 +48,12 @@ class Arguments(Case):
             for value in values:
                 with self.subTest(setting=setting, value=value), self.assertRaisesRegex(SettingError, setting):
                     call(**{**others, setting: value})
+
+    def test_unusual_schedules_and_zones_arrive_unchanged(self) -> None:
+        for schedule in ("@Midnight", " 00,59\t0-23/2 */31 JAN-dec,12 sun-7 "):
+            self.script = [yes()]
+            self.sidecar.once("a", schedule, timezone="etc/gmt+1", ttl=3600)(dir)()
+            self.assertEqual(self.requests[-2].query["schedule"], schedule)
 
     def test_work_that_would_run_after_the_hold_is_refused(self) -> None:
         def generator() -> Any:
