@@ -32,6 +32,8 @@ public final class Hold {
     private String loss;
     private Deadline expiry;
     private Duration timeToStop;
+    /** The expiry for which the hold was lost, or null. Later renewals move only the other field. */
+    private Deadline missedExpiry;
 
     Hold(long epoch, long term, Grant grant) {
         this.epoch = epoch;
@@ -155,7 +157,8 @@ public final class Hold {
 
     private State state() {
         synchronized (lock) {
-            if (lostAt().hasPassed()) {
+            if (state != State.LOST && lostAt().hasPassed()) {
+                missedExpiry = state == State.VALID ? expiry : null;
                 lose(
                         state == State.VALID
                                 ? "it was not renewed in time; the sidecar or its store was away, or the JVM was"
@@ -169,6 +172,19 @@ public final class Hold {
 
     private Deadline lostAt() {
         return new Deadline(expiry.nanos() - timeToStop.toNanos());
+    }
+
+    /**
+     * Says whether the other hold is only what is left of this expired one, which a sidecar without its store goes on
+     * granting. Without the margin, a faster request would look like a renewal.
+     */
+    boolean hasRemainder(Hold other) {
+        synchronized (lock) {
+            return missedExpiry != null
+                    && other.epoch == epoch
+                    && other.term == term
+                    && other.expiry().nanos() - missedExpiry.nanos() <= timeToStop.toNanos();
+        }
     }
 
     Optional<String> loss() {

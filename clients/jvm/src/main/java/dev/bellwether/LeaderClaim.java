@@ -32,6 +32,7 @@ final class LeaderClaim extends Claim {
     private String seen;
 
     private Grant grant;
+    private Hold last;
     /** Null while this process waits to lead. */
     private Deadline healthyAt;
 
@@ -68,13 +69,17 @@ final class LeaderClaim extends Claim {
             return Optional.empty();
         }
         grant = response.grant("valid_for_ms");
-        if (grant.validity().compareTo(VALIDITY_MIN) < 0 || !grant.isUsable()) {
+        var hold = new Hold(response.number("epoch"), response.number("term"), grant);
+        if (grant.validity().compareTo(VALIDITY_MIN) < 0
+                || !grant.isUsable()
+                || last != null && last.hasRemainder(hold)) {
             seen = ""; // A better response has the same version.
             throw new IOException("the response expires too soon; the store may be away, or this machine too busy");
         }
         healthyAt = Deadline.after(HEALTHY_AFTER);
         log.info("this process leads in term " + response.number("term"));
-        return Optional.of(new Hold(response.number("epoch"), response.number("term"), grant));
+        last = hold;
+        return Optional.of(hold);
     }
 
     /** Each renewal waits in the sidecar and not here, so that it learns of a step-down at once. */

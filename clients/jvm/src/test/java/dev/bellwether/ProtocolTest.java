@@ -116,6 +116,28 @@ class ProtocolTest {
     }
 
     @Test
+    void afterAnExpiryTheWorkDoesNotStartOnTheRestOfTheOldValidity() throws Exception {
+        var starts = new AtomicInteger();
+        var end = new AtomicReference<Deadline>();
+        try (var server = new ScriptedSidecar(it -> {
+            // The store is away, so each response of the first term ends at the same time.
+            end.compareAndSet(null, Deadline.after(Duration.ofSeconds(4)));
+            long millis = end.get().remaining().toMillis();
+            return it.contains("stop_within")
+                    ? AWAY
+                    : leader(it, 200, millis > 0 ? "'valid_for_ms':" + millis : "'epoch':1,'valid_for_ms':600000");
+        })) {
+            server.client().lead(hold -> {
+                if (hold.epoch() == 0) {
+                    starts.incrementAndGet();
+                    Thread.sleep(Long.MAX_VALUE);
+                }
+            });
+            assertThat(starts.get()).isLessThan(2);
+        }
+    }
+
+    @Test
     void twoJobsWithOneNameHaveDifferentHashes() throws Exception {
         try (var server = new ScriptedSidecar(request -> http(409, "{'yours':false}"))) {
             for (int round = 0; round < 2; round++) {

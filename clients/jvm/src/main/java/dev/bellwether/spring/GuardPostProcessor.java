@@ -186,7 +186,7 @@ final class GuardPostProcessor
         var ttl = ttlOf(once);
         Supplier<Job> job = () -> schedule.jobAt(name, Instant.now()).withTtl(ttl);
         job.get(); // A wrong name or ttl fails now, and not when the job is due.
-        return guards.once(job, !(schedule instanceof Schedule.Disabled), scheduled.scheduler());
+        return guards.once(job, schedule != Schedule.DISABLED, scheduled.scheduler());
     }
 
     private Duration ttlOf(Once once) {

@@ -19,6 +19,8 @@ import org.springframework.util.StringValueResolver;
 interface Schedule {
     /** The sidecar accepts no shorter interval, because the clocks of two machines can differ by seconds. */
     Duration GAP_MIN = Duration.ofSeconds(10);
+    /** Only the fake runs such a job, and it ignores the interval. */
+    Schedule DISABLED = (name, now) -> Job.every(name, GAP_MIN);
 
     Job jobAt(String name, Instant now);
 
@@ -31,11 +33,9 @@ interface Schedule {
                 durationOf(placeholders.resolveStringValue(scheduled.fixedDelayString()), scheduled.fixedDelay(), unit);
         String cron = placeholders.resolveStringValue(scheduled.cron());
         if (!rate.isNegative() || !delay.isNegative()) {
-            var period = rate.isNegative() ? delay : rate;
-            checkGap(period);
-            return new Periods(period, rate.isNegative());
+            return rate.isNegative() ? periods(delay, true) : periods(rate, false);
         } else if (Scheduled.CRON_DISABLED.equals(cron)) {
-            return new Disabled();
+            return DISABLED;
         }
         Assert.hasText(cron, "it has no times that the replicas share; use cron, fixedRate or fixedDelay");
         String zone = placeholders.resolveStringValue(scheduled.zone());
@@ -59,26 +59,18 @@ interface Schedule {
                 gap.compareTo(GAP_MIN) >= 0, "its runs are less than 10 seconds apart; replace @Once with @LeaderOnly");
     }
 
-    /** Only the fake runs such a job, and it ignores the interval. */
-    record Disabled() implements Schedule {
-        @Override
-        public Job jobAt(String name, Instant now) {
-            return Job.every(name, GAP_MIN);
-        }
-    }
-
     /** Each replica counts a rate or a delay from its own start, so the periods that they share count from 1970. */
-    record Periods(Duration period, boolean isDelay) implements Schedule {
-        @Override
-        public Job jobAt(String name, Instant now) {
+    static Schedule periods(Duration period, boolean isDelay) {
+        checkGap(period);
+        // After a rollout, a run early in one period can be followed by one late in the next. A job is late after
+        // one and a half intervals, which this interval makes two periods.
+        var interval = period.multipliedBy(4).dividedBy(3);
+        return (name, now) -> {
             long millis = now.toEpochMilli();
-            // After a rollout, a run early in one period can be followed by one late in the next. A job is late after
-            // one and a half intervals, which this interval makes two periods.
-            var interval = period.multipliedBy(4).dividedBy(3);
             var job = Job.every(name, interval).at(Instant.ofEpochMilli(millis - millis % period.toMillis()));
             // The same replica is the first in each period. If it always failed, no other would get to do the work.
             return isDelay ? job.retryFailedWithoutWaiting() : job;
-        }
+        };
     }
 
     record Cron(CronExpression expression, ZoneId zone) implements Schedule {

@@ -53,7 +53,7 @@ class ScheduleTest {
 
     @Test
     void aRateHasOneRunInEachPeriodAndIsNotLateAfterARollout() {
-        var hourly = new Schedule.Periods(Duration.ofHours(1), false);
+        var hourly = Schedule.periods(Duration.ofHours(1), false);
         var noon = Instant.parse("2027-01-01T12:00:00Z");
         var times = at(hourly, noon);
         assertThat(at(hourly, noon.plusSeconds(3599))).isEqualTo(times);
