@@ -2,6 +2,7 @@ package dev.bellwether;
 
 import dev.bellwether.BellwetherException.Lost;
 import java.time.Duration;
+import java.time.temporal.ChronoUnit;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
@@ -11,10 +12,6 @@ public final class Campaign implements AutoCloseable {
     private static final Duration RETRY_PAUSE = Duration.ofSeconds(10);
     /** The request that releases the leadership times out sooner. */
     private static final Duration TIME_TO_RELEASE = Duration.ofSeconds(2);
-    /** The alert fires after five reports, so it ignores a fault that ends within four minutes. */
-    private static final Duration REPORT_EVERY = Duration.ofMinutes(1);
-    /** A fault lasts for minutes before it matters, so a more frequent check would not help. */
-    private static final Duration CHECK_EVERY = Duration.ofSeconds(1);
 
     private final Object lock = new Object();
     private final Claim claim;
@@ -23,8 +20,6 @@ public final class Campaign implements AutoCloseable {
     private final Thread thread;
     private volatile Hold hold;
     private volatile boolean isClosed;
-    private volatile Supplier<String> fault = () -> null;
-    private Deadline nextReport = Deadline.after(Duration.ZERO);
 
     /** Until {@code expectedBy}, work waits for the leadership instead of being skipped. */
     Campaign(Claim claim, Duration stopWithin, Supplier<Deadline> expectedBy, Runnable onEnd) {
@@ -50,13 +45,7 @@ public final class Campaign implements AutoCloseable {
                     hold = acquired;
                     lock.notifyAll();
                 }
-                while (!acquired.await(CHECK_EVERY)) {
-                    String why = nextReport.hasPassed() ? fault.get() : null;
-                    if (why != null) {
-                        claim.reportFailure(why);
-                        nextReport = Deadline.after(REPORT_EVERY);
-                    }
-                }
+                acquired.await(ChronoUnit.FOREVER.getDuration());
             });
         } catch (RuntimeException | OutOfMemoryError failure) {
             // No caller would learn that this thread has ended.
@@ -86,10 +75,11 @@ public final class Campaign implements AutoCloseable {
      * Makes a fault of the work visible without ending the leadership. While this process leads and has a fault, the
      * library logs that once a minute and reports it to the sidecar, whose alert then fires.
      *
-     * @param fault returns at once why the work is not being done, or null if it is
+     * @param fault returns why the work is not being done, or null if it is. It is called before each renewal, so it
+     *     must neither block nor throw.
      */
     public void watch(Supplier<String> fault) {
-        this.fault = fault;
+        claim.fault = fault;
     }
 
     /**

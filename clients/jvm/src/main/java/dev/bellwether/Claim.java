@@ -4,6 +4,7 @@ import dev.bellwether.BellwetherException.Lost;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Optional;
+import java.util.function.Supplier;
 
 /** The life of one hold: acquire it, renew it while the work runs, and release it. */
 abstract class Claim {
@@ -30,6 +31,8 @@ abstract class Claim {
     }
 
     final Log log;
+    /** See {@link Campaign#watch}. */
+    volatile Supplier<String> fault = () -> null;
 
     Claim(Log log) {
         this.log = log;
@@ -44,11 +47,6 @@ abstract class Claim {
     abstract void keep(Hold hold) throws InterruptedException;
 
     abstract void release(Outcome outcome) throws InterruptedException;
-
-    /** Reports that the work is not being done, although the hold goes on. */
-    void reportFailure(String why) {
-        log.warn("the work is not being done, and no other replica takes it over: " + why);
-    }
 
     String adviceForSlowWork() {
         return "make it stop sooner, or fence its writes";

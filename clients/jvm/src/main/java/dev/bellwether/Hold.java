@@ -187,6 +187,12 @@ public final class Hold {
         }
     }
 
+    boolean hasExpiredFor(Duration time) {
+        synchronized (lock) {
+            return missedExpiry != null && missedExpiry.plus(time).hasPassed();
+        }
+    }
+
     Optional<String> loss() {
         return state() == State.LOST ? Optional.of(loss) : Optional.empty();
     }

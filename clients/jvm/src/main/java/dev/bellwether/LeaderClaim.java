@@ -8,7 +8,6 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /** The protocol of {@code /leader}. One object serves all holds of a call, one after the other. */
 final class LeaderClaim extends Claim {
@@ -24,6 +23,10 @@ final class LeaderClaim extends Claim {
     private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(1);
     /** The sidecar counts work that has lasted this long as healthy. */
     private static final Duration HEALTHY_AFTER = Duration.ofSeconds(5);
+    /** Work that reacts to its interrupt has returned long before. */
+    private static final Duration STUCK_AFTER = Duration.ofSeconds(5);
+    /** The alert fires after five reports, so it ignores a fault that ends within four minutes. */
+    private static final Duration REPORT_EVERY = Duration.ofMinutes(1);
 
     private final Requests requests;
     private final Duration stopWithin;
@@ -38,7 +41,7 @@ final class LeaderClaim extends Claim {
 
     private int shortHolds;
     private volatile boolean isPlannedStop;
-    private final AtomicBoolean hasFailureToReport = new AtomicBoolean();
+    private Deadline nextReport = Deadline.after(Duration.ZERO);
 
     LeaderClaim(Requests requests, Duration stopWithin) {
         super(requests.log);
@@ -87,7 +90,11 @@ final class LeaderClaim extends Claim {
     void keep(Hold hold) throws InterruptedException {
         while (true) {
             try {
-                var response = poll(grant.quarter(), Map.of("stop_within", stopWithin.toMillis() + "ms"));
+                var query = new HashMap<>(Map.of("stop_within", stopWithin.toMillis() + "ms"));
+                if (logsFault(hold)) {
+                    query.put("failing", "true");
+                }
+                var response = poll(grant.quarter(), query);
                 requests.succeeded();
                 if (response.status() == 200
                         && response.number("term") == hold.term()
@@ -114,12 +121,23 @@ final class LeaderClaim extends Claim {
         }
     }
 
+    private boolean logsFault(Hold hold) {
+        if (!nextReport.hasPassed()) {
+            return false;
+        }
+        String why = hold.hasExpiredFor(STUCK_AFTER)
+                ? "it has not returned after the loss of its hold; restart this process if it hangs"
+                : fault.get();
+        if (why != null) {
+            log.warn("the work is not being done, and no other replica takes it over: " + why);
+            nextReport = Deadline.after(REPORT_EVERY);
+        }
+        return why != null;
+    }
+
     private Response poll(Duration wait, Map<String, String> more) throws IOException, InterruptedException {
         var query = new HashMap<>(more);
         query.put("owner", owner);
-        if (hasFailureToReport.getAndSet(false)) {
-            query.put("failing", "true");
-        }
         var timeout = Requests.TIMEOUT;
         if (!seen.isEmpty()) {
             long millis = Math.max(WAIT_MILLIS_MIN, Math.min(wait.toMillis(), WAIT_MAX.toMillis()));
@@ -161,12 +179,6 @@ final class LeaderClaim extends Claim {
         } catch (IOException | Setting failure) {
             log.debug("the release has failed, so the last response has to expire: " + failure);
         }
-    }
-
-    @Override
-    void reportFailure(String why) {
-        super.reportFailure(why);
-        hasFailureToReport.set(true);
     }
 
     @Override

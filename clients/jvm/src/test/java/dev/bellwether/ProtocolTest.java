@@ -5,6 +5,7 @@ import static dev.bellwether.ScriptedSidecar.GRANTED;
 import static dev.bellwether.ScriptedSidecar.http;
 import static dev.bellwether.ScriptedSidecar.leader;
 import static dev.bellwether.ScriptedSidecar.parameter;
+import static dev.bellwether.ScriptedSidecar.until;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -121,7 +122,9 @@ class ProtocolTest {
         var end = new AtomicReference<Deadline>();
         try (var server = new ScriptedSidecar(it -> {
             // The store is away, so each response of the first term ends at the same time.
-            end.compareAndSet(null, Deadline.after(Duration.ofSeconds(4)));
+            if (starts.get() == 0 && !it.contains("stop_within")) {
+                end.set(Deadline.after(Duration.ofSeconds(4)));
+            }
             long millis = end.get().remaining().toMillis();
             return it.contains("stop_within")
                     ? AWAY
@@ -133,7 +136,18 @@ class ProtocolTest {
                     Thread.sleep(Long.MAX_VALUE);
                 }
             });
-            assertThat(starts.get()).isLessThan(2);
+            assertThat(starts).hasValue(1);
+        }
+    }
+
+    @Test
+    void workThatIgnoresALossIsReportedWhileItKeepsOthersOut() throws Exception {
+        try (var server =
+                new ScriptedSidecar(it -> it.contains("stop_within") ? AWAY : leader(it, 200, "'valid_for_ms':1000"))) {
+            server.client()
+                    .lead(hold -> Threads.uninterruptibly(() ->
+                            until(() -> !server.requestsWith("failing=true").isEmpty())));
+            assertThat(server.requestsWith("failing=true")).hasSize(1);
         }
     }
 

@@ -161,6 +161,9 @@ final class GuardPostProcessor
         Assert.isTrue(
                 !AnnotatedElementUtils.isAnnotated(method, "jakarta.annotation.PostConstruct"),
                 "@PostConstruct calls it without the guard; use @EventListener(ApplicationReadyEvent.class) instead");
+        Assert.isTrue(
+                !AnnotatedElementUtils.isAnnotated(method, "jakarta.annotation.PreDestroy"),
+                "every replica would call it without the guard when it stops; remove @PreDestroy");
     }
 
     private MethodInterceptor guardOf(Method method, String place) {
@@ -169,10 +172,7 @@ final class GuardPostProcessor
         var once = AnnotatedElementUtils.findMergedAnnotation(method, Once.class);
         if (once == null) {
             return guards.leaderOnly(
-                    place,
-                    schedules.stream()
-                            .anyMatch(
-                                    it -> !Scheduled.CRON_DISABLED.equals(placeholders.resolveStringValue(it.cron()))));
+                    place, schedules.stream().map(this::timingOf).toList());
         }
         Assert.isTrue(
                 !AnnotatedElementUtils.hasAnnotation(method, LeaderOnly.class),
@@ -182,11 +182,15 @@ final class GuardPostProcessor
         String first = methodOfJob.computeIfAbsent(name, it -> place);
         Assert.isTrue(first.equals(place), first + " has the same job name, so only one would run; rename one job");
         var scheduled = schedules.iterator().next();
-        var schedule = Schedule.of(scheduled, placeholders, () -> guards.zoneOf(scheduled.scheduler()));
+        var schedule = Schedule.of(timingOf(scheduled));
         var ttl = ttlOf(once);
         Supplier<Job> job = () -> schedule.jobAt(name, Instant.now()).withTtl(ttl);
         job.get(); // A wrong name or ttl fails now, and not when the job is due.
         return guards.once(job, schedule != Schedule.DISABLED, scheduled.scheduler());
+    }
+
+    private Timing timingOf(Scheduled scheduled) {
+        return new Timing(scheduled, placeholders, () -> guards.zoneOf(scheduled.scheduler()));
     }
 
     private Duration ttlOf(Once once) {

@@ -12,12 +12,11 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.util.ArrayList;
-import java.util.Collections;
 import java.util.List;
+import java.util.Map;
 import java.util.Objects;
-import java.util.Set;
-import java.util.WeakHashMap;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
@@ -26,6 +25,7 @@ import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.scheduling.SchedulingAwareRunnable;
+import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.scheduling.annotation.SchedulingConfigurer;
 import org.springframework.scheduling.config.ScheduledTaskRegistrar;
 import org.springframework.scheduling.support.ScheduledMethodRunnable;
@@ -43,9 +43,8 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
 
     private final Supplier<Sidecar> sidecar;
     private final Supplier<Settings> settings;
-    /** The references are weak, because beans of a short scope come and go. */
-    private final Set<LeaderMethod> leaderMethods =
-            Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
+    /** A bean that is created again replaces its entry. */
+    private final Map<String, LeaderMethod> leaderMethods = new ConcurrentHashMap<>();
 
     private volatile boolean hasJobs;
     private volatile boolean hasLeaderWork;
@@ -62,10 +61,10 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
         this.settings = settings;
     }
 
-    MethodInterceptor leaderOnly(String place, boolean isEnabled) {
-        hasLeaderWork |= isEnabled;
-        var method = new LeaderMethod(place);
-        leaderMethods.add(method);
+    MethodInterceptor leaderOnly(String place, List<Timing> timings) {
+        hasLeaderWork |= timings.stream().anyMatch(it -> !Scheduled.CRON_DISABLED.equals(it.cron));
+        var method = new LeaderMethod(place, timings);
+        leaderMethods.put(place, method);
         return call -> {
             var current = campaign();
             String whySkipped = current == null
@@ -80,7 +79,7 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
     }
 
     private String firstFault(Duration hangsAfter) {
-        return Stream.of(leaderMethods.toArray(new LeaderMethod[0]))
+        return leaderMethods.values().stream()
                 .map(method -> method.fault(hangsAfter))
                 .filter(Objects::nonNull)
                 .findFirst()

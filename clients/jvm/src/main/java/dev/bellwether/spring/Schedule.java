@@ -4,16 +4,10 @@ import dev.bellwether.Job;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
-import java.time.temporal.ChronoUnit;
-import java.util.function.Supplier;
 import java.util.stream.Stream;
-import org.springframework.format.annotation.DurationFormat;
-import org.springframework.format.datetime.standard.DurationFormatterUtils;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.scheduling.support.CronExpression;
 import org.springframework.util.Assert;
-import org.springframework.util.StringUtils;
-import org.springframework.util.StringValueResolver;
 
 /** Finds the scheduled time that a call belongs to. Spring does not pass it to the method. */
 interface Schedule {
@@ -24,34 +18,16 @@ interface Schedule {
 
     Job jobAt(String name, Instant now);
 
-    /** Reads the annotation as Spring does. */
-    static Schedule of(Scheduled scheduled, StringValueResolver placeholders, Supplier<ZoneId> zoneOfScheduler) {
-        var unit = scheduled.timeUnit().toChronoUnit();
-        var rate =
-                durationOf(placeholders.resolveStringValue(scheduled.fixedRateString()), scheduled.fixedRate(), unit);
-        var delay =
-                durationOf(placeholders.resolveStringValue(scheduled.fixedDelayString()), scheduled.fixedDelay(), unit);
-        String cron = placeholders.resolveStringValue(scheduled.cron());
-        if (!rate.isNegative() || !delay.isNegative()) {
-            return rate.isNegative() ? periods(delay, true) : periods(rate, false);
-        } else if (Scheduled.CRON_DISABLED.equals(cron)) {
+    static Schedule of(Timing timing) {
+        if (!timing.period.isNegative()) {
+            return periods(timing.period, timing.isDelay);
+        } else if (Scheduled.CRON_DISABLED.equals(timing.cron)) {
             return DISABLED;
         }
-        Assert.hasText(cron, "it has no times that the replicas share; use cron, fixedRate or fixedDelay");
-        String zone = placeholders.resolveStringValue(scheduled.zone());
-        if (StringUtils.hasText(zone)) {
-            return Cron.of(cron, StringUtils.parseTimeZoneString(zone).toZoneId());
-        }
-        var expression = Cron.of(cron, ZoneId.systemDefault()).expression();
-        // The scheduler may not exist yet.
-        return (name, now) -> new Cron(expression, zoneOfScheduler.get()).jobAt(name, now);
-    }
-
-    /** The result is negative if neither form is set. */
-    private static Duration durationOf(String text, long number, ChronoUnit unit) {
-        return StringUtils.hasText(text)
-                ? DurationFormatterUtils.detectAndParse(text, DurationFormat.Unit.fromChronoUnit(unit))
-                : Duration.of(number, unit);
+        Assert.hasText(timing.cron, "it has no times that the replicas share; use cron, fixedRate or fixedDelay");
+        var expression = Cron.of(timing.cron, timing.zone.get()).expression();
+        // The scheduler, and so its zone, may not exist yet.
+        return (name, now) -> new Cron(expression, timing.zone.get()).jobAt(name, now);
     }
 
     private static void checkGap(Duration gap) {

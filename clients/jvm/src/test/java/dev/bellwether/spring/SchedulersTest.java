@@ -46,6 +46,23 @@ class SchedulersTest {
         }
     }
 
+    /** It keeps the scheduler's only thread. */
+    record Blocking(ScriptedSidecar server) {
+        @Scheduled(initialDelay = 0)
+        void run() throws Exception {
+            until(() -> !server.requestsWith("failing=true").isEmpty());
+        }
+    }
+
+    static class Rare {
+        @Scheduled(cron = "@yearly")
+        @Scheduled(cron = "-")
+        @Scheduled(initialDelay = 0)
+        @Scheduled(fixedDelay = 1, initialDelayString = "1d")
+        @LeaderOnly
+        void run() {}
+    }
+
     static class Delayed {
         @Scheduled(fixedDelayString = "1h", initialDelayString = "1h")
         @Once("delayed")
@@ -133,7 +150,18 @@ class SchedulersTest {
     }
 
     @Test
-    void aMethodThatSometimesSucceedsIsNotReported() throws Exception {
+    void theSidecarLearnsOfAMethodThatGetsNoThread() throws Exception {
+        try (var server = leading()) {
+            application(server.client(), Frequent.class, hold -> {})
+                    .withBean(Blocking.class, () -> new Blocking(server))
+                    .withPropertyValues("bellwether.hangs-after=1s")
+                    .run(context ->
+                            until(() -> !server.requestsWith("failing=true").isEmpty()));
+        }
+    }
+
+    @Test
+    void aMethodThatSometimesSucceedsOrIsNotDueIsNotReported() throws Exception {
         var calls = new AtomicInteger();
         try (var server = leading()) {
             Work work = hold -> {
@@ -141,6 +169,10 @@ class SchedulersTest {
                 assertThat(calls.incrementAndGet() % 3).isZero();
             };
             application(server.client(), Frequent.class, work).run(context -> until(() -> calls.get() > 12));
+            application(server.client(), Rare.class, work)
+                    .withPropertyValues("bellwether.hangs-after=1s")
+                    .run(context ->
+                            until(() -> server.requestsWith("stop_within").size() > 250));
             assertThat(server.requestsWith("failing")).isEmpty();
         }
     }

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import jakarta.annotation.PostConstruct;
+import jakarta.annotation.PreDestroy;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
@@ -79,6 +80,13 @@ class StartupTest {
         void run() {}
     }
 
+    static class AtShutdown {
+        @PreDestroy
+        @Scheduled(cron = "@daily")
+        @LeaderOnly
+        void run() {}
+    }
+
     static class Both extends Configurable {
         @Override
         @LeaderOnly
@@ -111,6 +119,7 @@ class StartupTest {
         "Future, no result",
         "Unscheduled, add @Scheduled",
         "AtStartup, ApplicationReadyEvent",
+        "AtShutdown, remove @PreDestroy",
         "Both, remove one",
         "TwoSchedules, several schedules",
         "SameName, same job name"
