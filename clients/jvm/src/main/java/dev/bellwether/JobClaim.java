@@ -120,6 +120,10 @@ final class JobClaim extends Claim {
         if (response.status() == 200) {
             grant = new Grant(response.sent(), job.ttl);
         } else if (response.status() != 409) {
+            // The sidecar and its store work, and only have to see whether the last run goes on.
+            if (response.has("ask_again_in_ms")) {
+                requests.succeeded();
+            }
             throw new IOException(response.text("error"));
         }
         return response;

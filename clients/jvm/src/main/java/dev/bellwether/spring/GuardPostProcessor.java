@@ -23,6 +23,8 @@ import org.springframework.beans.factory.config.EmbeddedValueResolver;
 import org.springframework.beans.factory.config.SmartInstantiationAwareBeanPostProcessor;
 import org.springframework.beans.factory.support.MergedBeanDefinitionPostProcessor;
 import org.springframework.beans.factory.support.RootBeanDefinition;
+import org.springframework.context.ApplicationListener;
+import org.springframework.context.event.ContextRefreshedEvent;
 import org.springframework.core.MethodIntrospector;
 import org.springframework.core.PriorityOrdered;
 import org.springframework.core.annotation.AnnotatedElementUtils;
@@ -43,7 +45,10 @@ import org.springframework.util.StringValueResolver;
  * post-processors that add transactions or retries, and before the one that schedules.
  */
 final class GuardPostProcessor
-        implements MergedBeanDefinitionPostProcessor, PriorityOrdered, SmartInstantiationAwareBeanPostProcessor {
+        implements MergedBeanDefinitionPostProcessor,
+                PriorityOrdered,
+                SmartInstantiationAwareBeanPostProcessor,
+                ApplicationListener<ContextRefreshedEvent> {
     private final Guards guards;
     private final ClassLoader classLoader;
     private final StringValueResolver placeholders;
@@ -88,7 +93,7 @@ final class GuardPostProcessor
         Assert.state(
                 early == bean || AopProxyUtils.getSingletonTarget(early) == bean,
                 "Bellwether cannot guard " + beanName + ": it is part of a circular reference, and has got a second"
-                        + " proxy, for example for @Async; add @Lazy where it is injected");
+                        + " proxy, as for @Async, @Repository or @Retryable; add @Lazy where it is injected");
         replacedBeans.put(beanName, bean);
         return early;
     }
@@ -101,6 +106,22 @@ final class GuardPostProcessor
         @Override
         public Object postProcessAfterInitialization(Object bean, String beanName) {
             return Objects.requireNonNullElse(replacedBeans.remove(beanName), bean);
+        }
+    }
+
+    /** A child context inherits no post-processors, but its events reach the parent. */
+    @Override
+    public void onApplicationEvent(ContextRefreshedEvent event) {
+        var context = event.getApplicationContext();
+        if (context.getBeanNamesForType(GuardPostProcessor.class, true, false).length > 0) {
+            return;
+        }
+        for (String beanName : context.getBeanNamesForType(Object.class, true, false)) {
+            var type = context.getType(beanName, false);
+            Assert.state(
+                    type == null || findAnnotated(type).isEmpty(),
+                    "Bellwether cannot guard " + beanName
+                            + ": it is in a child context; add @EnableAutoConfiguration to that context");
         }
     }
 

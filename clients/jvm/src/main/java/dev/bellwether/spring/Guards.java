@@ -23,6 +23,7 @@ import java.util.stream.Stream;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
+import org.springframework.aop.scope.ScopedProxyUtils;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.scheduling.SchedulingAwareRunnable;
 import org.springframework.scheduling.annotation.Scheduled;
@@ -43,7 +44,7 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
 
     private final Supplier<Sidecar> sidecar;
     private final Supplier<Settings> settings;
-    /** A bean that is created again replaces its entry. */
+
     private final Map<String, LeaderMethod> leaderMethods = new ConcurrentHashMap<>();
 
     private volatile boolean hasJobs;
@@ -63,8 +64,11 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
 
     MethodInterceptor leaderOnly(String place, List<Timing> timings) {
         hasLeaderWork |= timings.stream().anyMatch(it -> !Scheduled.CRON_DISABLED.equals(it.cron));
-        var method = new LeaderMethod(place, timings);
-        leaderMethods.put(place, method);
+        // After a refresh of its scope, Spring goes on calling the old instance of a bean beside the new one.
+        var method = leaderMethods.compute(
+                place,
+                (key, old) ->
+                        old != null && ScopedProxyUtils.isScopedTarget(place) ? old : new LeaderMethod(place, timings));
         return call -> {
             var current = campaign();
             String whySkipped = current == null

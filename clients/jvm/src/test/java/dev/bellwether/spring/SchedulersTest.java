@@ -92,17 +92,22 @@ class SchedulersTest {
         });
     }
 
+    /** After a refresh of Spring Cloud, Spring schedules both the old and the new instance of a scoped bean. */
     @Test
     void aCallIsSkippedWhileTheLastOneRuns() {
         var endedCalls = new Semaphore(0);
         var begun = new AtomicInteger();
         var end = new CompletableFuture<Void>();
-        application(fake, Frequent.class, hold -> {
+        application(fake, Object.class, hold -> {
                     begun.incrementAndGet();
                     end.join();
                 })
                 .withBean(SimpleAsyncTaskScheduler.class, () -> threadPerCall(endedCalls))
+                .withBean("scopedTarget.frequent", Frequent.class, Frequent::new, it -> it.setScope("prototype"))
                 .run(context -> {
+                    context.getBean(Frequent.class);
+                    context.getBean(Frequent.class);
+                    endedCalls.drainPermits();
                     until(() -> begun.get() > 1 || begun.get() == 1 && endedCalls.availablePermits() > 5);
                     int atOnce = begun.get();
                     end.complete(null);
@@ -184,6 +189,19 @@ class SchedulersTest {
             application(server.client(), Delayed.class, hold -> {})
                     .run(context -> context.getBean(Delayed.class).run());
             assertThat(server.requestsWith("POST")).singleElement().asString().contains("retry_failed=true");
+        }
+    }
+
+    @Test
+    void waitingForTheLastRunIsNoOutage(CapturedOutput log) throws Exception {
+        var posts = new AtomicInteger();
+        String mayRun = http(503, "{'yours':false,'ask_again_in_ms':1000,'error':'b may still run it'}");
+        try (var server =
+                new ScriptedSidecar(it -> it.startsWith("POST") && posts.incrementAndGet() < 5 ? mayRun : GRANTED)) {
+            application(server.client(), Delayed.class, hold -> {})
+                    .run(context -> context.getBean(Delayed.class).run());
+            assertThat(server.requestsWith("exit_code=0")).hasSize(1);
+            assertThat(log).doesNotContain("retrying");
         }
     }
 

@@ -153,6 +153,20 @@ class StartupTest {
     }
 
     @Test
+    void aChildContextNeedsAGuardOfItsOwn() {
+        application.run(parent -> {
+            var child = new ApplicationContextRunner().withParent(parent.getSourceApplicationContext());
+            child.run(it -> assertThat(it).hasNotFailed());
+            child.withBean("jobs", Configurable.class)
+                    .run(it -> assertThat(it).getFailure().hasMessageContainingAll("jobs", "@EnableAutoConfiguration"));
+            application
+                    .withParent(parent.getSourceApplicationContext())
+                    .withBean(Configurable.class)
+                    .run(it -> assertThat(it).hasNotFailed());
+        });
+    }
+
+    @Test
     void aDisabledJobStartsButCannotBeCalled() {
         application
                 .withBean(Configurable.class)
