@@ -101,12 +101,12 @@ func faultOf(schedule string) string {
 	if scheduleName.MatchString(strings.Join(fields, " ")) {
 		return ""
 	} else if len(fields) != len(crontabFields) {
-		return `is not valid; use five fields such as "0 2 * * *", or @hourly, @daily, @weekly, @monthly or @yearly`
+		return `is not valid; use five fields such as "0 2 * * *", @hourly, @daily, @weekly, @monthly, @yearly, or Every`
 	}
 	for at, field := range crontabFields {
 		item := fmt.Sprintf(`(%[1]s|(\*|%[1]s-%[1]s)(/0*[1-9]\d*)?)`, "0*("+field.values+")")
 		if strings.Contains(fields[at], "-sun") || !regexp.MustCompile("^"+item+"(,"+item+")*$").MatchString(fields[at]) {
-			return "has a wrong " + field.name + "; use the forms 1,3 or 1-5 or 1-5/2 or * or */2"
+			return "has a wrong " + field.name + "; use the forms 1,3 or 1-5/2 or */2, without L, W, # and ?"
 		}
 	}
 	return ""

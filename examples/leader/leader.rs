@@ -1,6 +1,7 @@
 //! Work that only the leading replica does. Copy this file, and replace the body of `work`.
 
-use std::{env, future::poll_fn, pin::pin, task::Poll, time::Duration};
+use std::future::{Future, poll_fn};
+use std::{env, pin::pin, task::Poll, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use http_body_util::BodyExt;

@@ -127,7 +127,7 @@ function readSchedule(schedule) {
     const form = new RegExp(`^(${value}|(\\*|${value}-${value})(/0*[1-9]\\d*)?)$`);
     const field = fields[at] ?? "";
     const isRight = !field.includes("-sun") && field.split(",").every((item) => form.test(item));
-    check(isRight, "schedule", schedule, `a valid ${name} in the forms 1,3 or 1-5 or 1-5/2 or * or */2`);
+    check(isRight, "schedule", schedule, `a valid ${name} in the forms 1,3 or 1-5/2 or */2, without L, W, # and ?`);
   }
   return text;
 }

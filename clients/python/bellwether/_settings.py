@@ -151,12 +151,12 @@ def check_schedule(schedule: object) -> None:
     if len(fields) != len(FIELDS):
         raise SettingError(
             f"schedule: {schedule!r} is no schedule; give the five fields of a crontab, without seconds, "
-            "or @hourly, @daily, @weekly, @monthly or @yearly"
+            "or @hourly, @daily, @weekly, @monthly or @yearly, or every"
         )
     for field, (name, values) in zip(fields, FIELDS.items()):
         value = f"0*({values})"
         form = rf"{value}|(\*|{value}-{value})(/0*[1-9]\d*)?"
         if "-sun" in field or not all(re.fullmatch(form, item, re.A) for item in field.split(",")):
             raise SettingError(
-                f"schedule: {schedule!r} has a wrong {name}; use the forms 1,3 or 1-5 or 1-5/2 or * or */2"
+                f"schedule: {schedule!r} has a wrong {name}; use the forms 1,3 or 1-5/2 or */2, without L, W, # and ?"
             )

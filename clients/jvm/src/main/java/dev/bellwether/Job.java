@@ -87,7 +87,8 @@ public final class Job {
                     !fields[at].contains("-sun")
                             && Stream.of(fields[at].split(",", -1)).allMatch(it -> it.matches(item)),
                     name,
-                    "the schedule has a wrong " + FIELDS[at][0] + "; use the forms 1,3 or 1-5 or 1-5/2 or * or */2");
+                    "the schedule has a wrong " + FIELDS[at][0]
+                            + "; use the forms 1,3 or 1-5/2 or */2, without L, W, # and ?");
         }
     }
 
