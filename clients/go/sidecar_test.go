@@ -57,7 +57,7 @@ func TestWrongSettingsSendNothing(t *testing.T) {
 		wantError(t, err, ErrSetting, setting)
 	}
 	for schedule, cause := range map[string]string{
-		"@dayly": "@daily", "0/5 * * * *": "minute", "*/0 * * * *": "minute", "1, * * * *": "minute", "0 24 * * *": "hour",
+		"@nightly": "@daily", "0/5 * * * *": "minute", "*/0 * * * *": "minute", "1, * * * *": "minute", "0 24 * * *": "hour",
 		"0 0 ? * 1": "day of month", "0 0 * mon *": "jan-dec", "0 0 * * 5L": "weekday", "0 0 * * Sat-Sun": "weekday",
 	} {
 		wantError(t, Job{Name: "a", Schedule: schedule, Timezone: "UTC"}.Validate(), ErrSetting, "Schedule", cause)

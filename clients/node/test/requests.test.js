@@ -75,7 +75,7 @@ test("wrong settings fail before any request", async (t) => {
     [{ schedule: "@daily" }, "timezone is"],
     [{ schedule: "@daily", timeZone: "UTC" }, "timeZone"],
     [{ schedule: "30 0 2 * * *", timezone: "UTC" }, "five fields"],
-    [{ schedule: "@dayly", timezone: "UTC" }, "@daily"],
+    [{ schedule: "@nightly", timezone: "UTC" }, "@daily"],
     ...["0/5 * * * *", "*/0 * * * *", "1, * * * *"].map((schedule) => [{ schedule }, "minute"]),
     [{ schedule: "0 24 * * *" }, "hour"],
     [{ schedule: "0 0 ? * 1" }, "day of month"],

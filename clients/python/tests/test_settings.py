@@ -28,7 +28,7 @@ class Arguments(Case):
             (bellwether.lock, {"name": "a"}, "of", [0, 1025, 1.5, True]),
             (bellwether.lock, {"name": "a"}, "valid_for", [0, 5000, None]),
             (bellwether.once, daily, "name", ["", "A", "a/b", "a\n", "-a", "a" * 64]),
-            (bellwether.once, daily, "schedule", [None, "", "0 0 2 * * *", 60, "@dayly"]),
+            (bellwether.once, daily, "schedule", [None, "", "0 0 2 * * *", 60, "@nightly"]),
             (bellwether.once, daily, "schedule", ["0/5 * * * *", "*/0 * * * *", "1, * * * *", "0 24 * * *"]),
             (bellwether.once, daily, "schedule", ["0 0 ? * 1", "0 0 * mon *", "0 0 * * 5L", "0 0 * * Sat-Sun"]),
             (bellwether.once, daily, "timezone", [None, "", 1, "+02:00", "America/New York"]),

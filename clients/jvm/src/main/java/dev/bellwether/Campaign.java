@@ -76,7 +76,7 @@ public final class Campaign implements AutoCloseable {
      * library logs that once a minute and reports it to the sidecar, whose alert then fires.
      *
      * @param fault returns why the work is not being done, or null if it is. It is called before each renewal, so it
-     *     must neither block nor throw.
+     *     must not block.
      */
     public void watch(Supplier<String> fault) {
         claim.fault = fault;

@@ -122,17 +122,24 @@ final class LeaderClaim extends Claim {
     }
 
     private boolean logsFault(Hold hold) {
-        if (!nextReport.hasPassed()) {
-            return false;
-        }
-        String why = hold.hasExpiredFor(STUCK_AFTER)
-                ? "it has not returned after the loss of its hold; restart this process if it hangs"
-                : fault.get();
+        String why = nextReport.hasPassed() ? faultOf(hold) : null;
         if (why != null) {
-            log.warn("the work is not being done, and no other replica takes it over: " + why);
             nextReport = Deadline.after(REPORT_EVERY);
+            // A log that blocks must not delay the renewal.
+            Threads.start(
+                    "report", () -> log.warn("the work is not being done, and no other replica takes it over: " + why));
         }
         return why != null;
+    }
+
+    private String faultOf(Hold hold) {
+        try {
+            return hold.hasExpiredFor(STUCK_AFTER)
+                    ? "it has not returned after the loss of its hold; restart this process if it hangs"
+                    : fault.get();
+        } catch (RuntimeException failure) {
+            return failure.toString();
+        }
     }
 
     private Response poll(Duration wait, Map<String, String> more) throws IOException, InterruptedException {

@@ -121,7 +121,7 @@ final class GuardPostProcessor
             Assert.state(
                     type == null || findAnnotated(type).isEmpty(),
                     "Bellwether cannot guard " + beanName
-                            + ": it is in a child context; add @EnableAutoConfiguration to that context");
+                            + ": it is in a child context; move it and @EnableScheduling to the parent");
         }
     }
 

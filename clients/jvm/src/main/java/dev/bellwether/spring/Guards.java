@@ -12,9 +12,12 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
+import java.util.WeakHashMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
@@ -45,7 +48,10 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
     private final Supplier<Sidecar> sidecar;
     private final Supplier<Settings> settings;
 
-    private final Map<String, LeaderMethod> leaderMethods = new ConcurrentHashMap<>();
+    private final Map<String, LeaderMethod> scopedMethods = new ConcurrentHashMap<>();
+    /** The references are weak, because prototype beans come and go. */
+    private final Set<LeaderMethod> leaderMethods =
+            Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
 
     private volatile boolean hasJobs;
     private volatile boolean hasLeaderWork;
@@ -65,10 +71,10 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
     MethodInterceptor leaderOnly(String place, List<Timing> timings) {
         hasLeaderWork |= timings.stream().anyMatch(it -> !Scheduled.CRON_DISABLED.equals(it.cron));
         // After a refresh of its scope, Spring goes on calling the old instance of a bean beside the new one.
-        var method = leaderMethods.compute(
-                place,
-                (key, old) ->
-                        old != null && ScopedProxyUtils.isScopedTarget(place) ? old : new LeaderMethod(place, timings));
+        var method = ScopedProxyUtils.isScopedTarget(place)
+                ? scopedMethods.computeIfAbsent(place, it -> new LeaderMethod(place, timings))
+                : new LeaderMethod(place, timings);
+        leaderMethods.add(method);
         return call -> {
             var current = campaign();
             String whySkipped = current == null
@@ -83,7 +89,7 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
     }
 
     private String firstFault(Duration hangsAfter) {
-        return leaderMethods.values().stream()
+        return List.copyOf(leaderMethods).stream()
                 .map(method -> method.fault(hangsAfter))
                 .filter(Objects::nonNull)
                 .findFirst()
@@ -184,6 +190,8 @@ final class Guards implements SmartLifecycle, SchedulingConfigurer {
     public synchronized void configureTasks(ScheduledTaskRegistrar tasks) {
         registrar = tasks;
         if (hasLeaderWork) {
+            // Only now is the zone of the scheduler known.
+            List.copyOf(leaderMethods).forEach(LeaderMethod::expectNextCall);
             campaign();
         }
         if (hasJobs) {

@@ -10,7 +10,6 @@ import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.ReentrantLock;
-import java.util.function.Function;
 
 /** A {@link LeaderOnly} method of one bean. It keeps the calls apart, and knows whether they get their work done. */
 final class LeaderMethod {
@@ -26,11 +25,11 @@ final class LeaderMethod {
     LeaderMethod(String place, List<Timing> timings) {
         this.place = place;
         this.timings = timings;
-        expect(timing -> timing.firstCall);
+        expectNextCall();
     }
 
-    private void expect(Function<Timing, Instant> call) {
-        due = Collections.min(timings.stream().map(call).toList());
+    void expectNextCall() {
+        due = Collections.min(timings.stream().map(Timing::nextCall).toList());
     }
 
     /** Returns why the call is skipped, or null if it has run. */
@@ -38,7 +37,7 @@ final class LeaderMethod {
         var whySkipped = new AtomicReference<>("this process does not lead");
         if (!campaign.runIfLeader(
                 hold -> whySkipped.set(runAlone(work, hold) ? null : "its last call is still running"))) {
-            expect(Timing::nextCall);
+            expectNextCall();
         }
         return whySkipped.get();
     }
@@ -48,7 +47,7 @@ final class LeaderMethod {
             return false;
         }
         try {
-            expect(Timing::nextCall);
+            expectNextCall();
             work.run(hold);
             failures = 0;
             return true;
@@ -57,13 +56,13 @@ final class LeaderMethod {
             throw failure;
         } finally {
             running.unlock();
-            expect(Timing::nextCall);
+            expectNextCall();
         }
     }
 
     /** Returns why the work is not being done, or null if it is. */
     String fault(Duration hangsAfter) {
-        if (due.isBefore(Instant.now().minus(hangsAfter))) {
+        if (Instant.now().getEpochSecond() - due.getEpochSecond() > hangsAfter.toSeconds()) {
             return place + " has been due since " + due
                     + "; its last call hangs, or other methods occupy the scheduler; restart this process, or raise"
                     + " bellwether.hangs-after or the scheduler's pool size";

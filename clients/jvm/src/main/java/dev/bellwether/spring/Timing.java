@@ -23,8 +23,7 @@ final class Timing {
     final Duration period;
 
     final boolean isDelay;
-    /** That of a cron expression is unknown, because the scheduler with its zone may not exist yet. */
-    final Instant firstCall;
+    private final Instant firstCall;
 
     Timing(Scheduled scheduled, StringValueResolver placeholders, Supplier<ZoneId> zoneOfScheduler) {
         var unit = scheduled.timeUnit().toChronoUnit();
@@ -37,9 +36,7 @@ final class Timing {
                 : rate;
         var initialDelay = durationOf(
                 placeholders.resolveStringValue(scheduled.initialDelayString()), scheduled.initialDelay(), unit);
-        firstCall = period.isNegative()
-                ? Instant.MAX
-                : Instant.now().plus(initialDelay.isNegative() ? Duration.ZERO : initialDelay);
+        firstCall = Instant.now().plus(initialDelay);
         cron = placeholders.resolveStringValue(scheduled.cron());
         String name = StringUtils.hasText(cron) ? placeholders.resolveStringValue(scheduled.zone()) : "";
         zone = StringUtils.hasText(name) ? StringUtils.parseTimeZoneString(name)::toZoneId : zoneOfScheduler;

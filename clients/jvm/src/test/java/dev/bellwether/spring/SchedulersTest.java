@@ -54,6 +54,12 @@ class SchedulersTest {
         }
     }
 
+    static class EachSecond {
+        @Scheduled(cron = "* * * * * *")
+        @LeaderOnly
+        void run() {}
+    }
+
     static class Rare {
         @Scheduled(cron = "@yearly")
         @Scheduled(cron = "-")
@@ -148,7 +154,7 @@ class SchedulersTest {
                     .withPropertyValues("bellwether.hangs-after=" + (hangs ? "1s" : "1h"))
                     .run(context -> {
                         until(() -> !server.requestsWith("failing=true").isEmpty());
-                        assertThat(log).contains(hangs ? "bellwether.hangs-after" : "three times in a row");
+                        until(() -> log.getOut().contains(hangs ? "bellwether.hangs-after" : "three times in a row"));
                         assertThat(server.requestsWith("DELETE")).isEmpty();
                     });
         }
@@ -157,7 +163,7 @@ class SchedulersTest {
     @Test
     void theSidecarLearnsOfAMethodThatGetsNoThread() throws Exception {
         try (var server = leading()) {
-            application(server.client(), Frequent.class, hold -> {})
+            application(server.client(), EachSecond.class, hold -> {})
                     .withBean(Blocking.class, () -> new Blocking(server))
                     .withPropertyValues("bellwether.hangs-after=1s")
                     .run(context ->
@@ -173,11 +179,14 @@ class SchedulersTest {
                 Thread.sleep(200);
                 assertThat(calls.incrementAndGet() % 3).isZero();
             };
-            application(server.client(), Frequent.class, work).run(context -> until(() -> calls.get() > 12));
+            application(server.client(), Frequent.class, work)
+                    .withPropertyValues("bellwether.hangs-after=" + Long.MAX_VALUE)
+                    .run(context -> until(() -> calls.get() > 12
+                            && server.requestsWith("stop_within").size() > 3));
+            int before = server.requests.size();
             application(server.client(), Rare.class, work)
                     .withPropertyValues("bellwether.hangs-after=1s")
-                    .run(context ->
-                            until(() -> server.requestsWith("stop_within").size() > 250));
+                    .run(context -> until(() -> server.requests.size() > before + 150));
             assertThat(server.requestsWith("failing")).isEmpty();
         }
     }

@@ -158,7 +158,7 @@ class StartupTest {
             var child = new ApplicationContextRunner().withParent(parent.getSourceApplicationContext());
             child.run(it -> assertThat(it).hasNotFailed());
             child.withBean("jobs", Configurable.class)
-                    .run(it -> assertThat(it).getFailure().hasMessageContainingAll("jobs", "@EnableAutoConfiguration"));
+                    .run(it -> assertThat(it).getFailure().hasMessageContainingAll("jobs", "child context"));
             application
                     .withParent(parent.getSourceApplicationContext())
                     .withBean(Configurable.class)
