@@ -91,7 +91,8 @@ final class LeaderClaim extends Claim {
         while (true) {
             try {
                 var query = new HashMap<>(Map.of("stop_within", stopWithin.toMillis() + "ms"));
-                if (logsFault(hold)) {
+                // After a failed request, another replica may lead, and the report would not arrive.
+                if (!seen.isEmpty() && logsFault(hold)) {
                     query.put("failing", "true");
                 }
                 var response = poll(grant.quarter(), query);

@@ -15,6 +15,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -142,11 +143,17 @@ class ProtocolTest {
 
     @Test
     void workThatIgnoresALossIsReportedWhileItKeepsOthersOut() throws Exception {
-        try (var server =
-                new ScriptedSidecar(it -> it.contains("stop_within") ? AWAY : leader(it, 200, "'valid_for_ms':1000"))) {
-            server.client()
-                    .lead(hold -> Threads.uninterruptibly(() ->
-                            until(() -> !server.requestsWith("failing=true").isEmpty())));
+        var first = new AtomicReference<Hold>();
+        try (var server = new ScriptedSidecar(it -> {
+            LockSupport.parkNanos(20_000_000); // A real sidecar lets a renewal wait too.
+            boolean isLost = first.get() != null && !first.get().isValid();
+            return it.contains("stop_within") && !isLost ? AWAY : leader(it, 200, "'valid_for_ms':1000");
+        })) {
+            server.client().lead(hold -> {
+                first.compareAndSet(null, hold);
+                Threads.uninterruptibly(
+                        () -> until(() -> !server.requestsWith("failing=true").isEmpty()));
+            });
             assertThat(server.requestsWith("failing=true")).hasSize(1);
         }
     }

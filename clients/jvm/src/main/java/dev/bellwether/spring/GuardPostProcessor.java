@@ -41,8 +41,8 @@ import org.springframework.util.StringValueResolver;
 /**
  * Checks the annotated methods of each bean, and adds their guards to its proxy.
  *
- * <p>Its first two interfaces give it its place. Spring registers it before any bean can be scheduled. It then runs after the
- * post-processors that add transactions or retries, and before the one that schedules.
+ * <p>Its first two interfaces give it its place. Spring registers it before any bean can be scheduled. It then runs
+ * after the post-processors that add transactions or retries, and before the one that schedules.
  */
 final class GuardPostProcessor
         implements MergedBeanDefinitionPostProcessor,
