@@ -136,7 +136,7 @@ final class LeaderClaim extends Claim {
     private String faultOf(Hold hold) {
         try {
             return hold.hasExpiredFor(STUCK_AFTER)
-                    ? "it has not returned after the loss of its hold; restart this process if it hangs"
+                    ? "it still runs after the loss of its hold; restart this process if it hangs"
                     : fault.get();
         } catch (RuntimeException failure) {
             return failure.toString();
