@@ -32,7 +32,7 @@ public final class Hold {
     private String loss;
     private Deadline expiry;
     private Duration timeToStop;
-    /** The expiry for which the hold was lost, or null. Later renewals move only the other field. */
+    /** The expiry for which the hold was lost, or null. Renewals after the loss do not move it. */
     private Deadline missedExpiry;
 
     Hold(long epoch, long term, Grant grant) {

@@ -8,7 +8,8 @@ import java.lang.annotation.Target;
 
 /**
  * Runs each scheduled time of a {@code @Scheduled} method on one replica. The schedule is a {@code cron}, a
- * {@code fixedRate} or a {@code fixedDelay}, with at least 10 seconds between two runs. The run encloses the method's transaction.
+ * {@code fixedRate} or a {@code fixedDelay}, with at least 10 seconds between two runs. The run encloses the
+ * method's transaction.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)
