@@ -148,9 +148,9 @@ impl Election {
     }
 
     /// Starts the reads that explain how a term ends. An owner that reports this calls it after the effects of each turn.
-    pub fn inquire(&mut self, now: ClockReading) {
-        while let Some(inquiry) = self.candidate.poll_inquiry(now) {
-            self.lock.inquire(inquiry);
+    pub fn query_term_end(&mut self, now: ClockReading) {
+        while let Some(query) = self.candidate.poll_term_end_query(now) {
+            self.lock.query_term_end(query);
         }
     }
 

@@ -20,7 +20,7 @@ use super::others::OtherPods;
 use super::pods::{PatchFuture, Pods, Selection, TRIES_MAX, WatchState};
 use super::report::{KubernetesReport, PodLife, ReportSender};
 use crate::clock;
-use crate::election::{Publication, Role};
+use crate::election::{LabelUpdate, Role};
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 
 /// How long the new leader removes the label from other pods before it sets its own. There may be many pods, or
@@ -35,7 +35,7 @@ const LAST_ROUND_TIMEOUT: Duration = Duration::from_millis(400);
 const REFUSAL_DELAY: Duration = Duration::from_secs(20);
 
 /// The last publication. `None` before the first.
-pub(super) type PublicationReceiver = watch::Receiver<Option<Publication>>;
+pub(super) type PublicationReceiver = watch::Receiver<Option<LabelUpdate>>;
 
 /// Runs until the sender of publications is dropped.
 pub(super) async fn run(mut labeller: Labeller, mut wanted: PublicationReceiver) {
@@ -54,7 +54,7 @@ pub(super) async fn run(mut labeller: Labeller, mut wanted: PublicationReceiver)
 }
 
 /// The publication to carry out now. `None` when there will be no more.
-async fn next(wanted: &mut PublicationReceiver) -> Option<Publication> {
+async fn next(wanted: &mut PublicationReceiver) -> Option<LabelUpdate> {
     wanted.wait_for(Option::is_some).await.ok()?.clone()
 }
 
@@ -141,7 +141,7 @@ impl Labeller {
         }
     }
 
-    async fn begin(&mut self, publication: &Publication) {
+    async fn begin(&mut self, publication: &LabelUpdate) {
         self.event_recorder.record_role(&publication.role);
         if self.shown.as_ref() != Some(&publication.role) {
             self.shown = None;
@@ -151,7 +151,7 @@ impl Labeller {
     }
 
     /// Makes the pod show this publication, and repairs the label until there is a new publication.
-    async fn keep(&mut self, publication: &Publication) {
+    async fn keep(&mut self, publication: &LabelUpdate) {
         let (mut may_warn, mut refused_since) = (matches!(publication.role, Role::Leader { .. }), None);
         loop {
             match self.round(publication).await {
@@ -186,7 +186,7 @@ impl Labeller {
     }
 
     /// Waits before the next repair. If a label becomes wrong in this time, that is only reported.
-    async fn pause_before_next_repair(&mut self, round: &RoundResult, publication: &Publication) {
+    async fn pause_before_next_repair(&mut self, round: &RoundResult, publication: &LabelUpdate) {
         let over = sleep(self.conflict_backoff.next_pause());
         tokio::pin!(over);
         if self.conflict_backoff.must_report_contention() {
@@ -205,7 +205,7 @@ impl Labeller {
     }
 
     /// Whether all labels are right as far as is known, and watches will report a change.
-    fn is_right(&self, publication: &Publication) -> bool {
+    fn is_right(&self, publication: &LabelUpdate) -> bool {
         let Some(ObservedPod { pod, stale: false, watch_state: WatchState::Open(_) }) = &self.own else { return false };
         let plan = pod.plan_for_role(&publication.role, self.pods.labels(), &self.history);
         plan == LabelPlan::Leave && self.others.are_settled()
@@ -226,7 +226,7 @@ impl Labeller {
         }
     }
 
-    async fn round(&mut self, publication: &Publication) -> Result<RoundResult, ApiFault> {
+    async fn round(&mut self, publication: &LabelUpdate) -> Result<RoundResult, ApiFault> {
         self.check_pending_patch().await;
         self.refresh_own_pod().await?;
         let stripped = match &publication.role {
@@ -316,7 +316,7 @@ impl Labeller {
         Ok(())
     }
 
-    async fn label_own_pod(&mut self, publication: &Publication) -> Result<LabelResult, ApiFault> {
+    async fn label_own_pod(&mut self, publication: &LabelUpdate) -> Result<LabelResult, ApiFault> {
         let mut repaired = false;
         // The last pass only checks the result of the last patch.
         for tries in 0..=TRIES_MAX {
@@ -411,7 +411,7 @@ impl Labeller {
         }
     }
 
-    async fn shown(&mut self, publication: &Publication) {
+    async fn shown(&mut self, publication: &LabelUpdate) {
         self.shown = Some(publication.role.clone());
         self.send_pending_events();
         self.reports.send(KubernetesReport::Published(publication.id)).await;

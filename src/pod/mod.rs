@@ -38,7 +38,7 @@ use tokio::time::timeout;
 
 pub use self::check::check_label;
 pub use self::config::{LabelConfig, LabelOffReason, Labels, OwnPod, PodLabelConfig};
-use crate::election::{Participation, Publication, View};
+use crate::election::{LabelUpdate, Participation, View};
 use crate::ids::{Epoch, Identity};
 pub(crate) use events::NOTE_BYTES_MAX;
 use events::{EventRecorder, PendingEvent};
@@ -90,7 +90,7 @@ pub struct PodLabel(Option<LabelTasks>);
 /// The tasks, with the channels to and from them.
 #[derive(Debug)]
 struct LabelTasks {
-    wanted: watch::Sender<Option<Publication>>,
+    wanted: watch::Sender<Option<LabelUpdate>>,
     warnings: mpsc::Sender<PendingEvent>,
     reports: mpsc::Receiver<KubernetesReport>,
     tasks: JoinSet<()>,
@@ -107,7 +107,7 @@ impl PodLabel {
     }
 
     /// Makes the pod show this publication instead of the one before. Never waits.
-    pub fn publish(&self, publication: Publication) {
+    pub fn publish(&self, publication: LabelUpdate) {
         if let Some(running) = &self.0 {
             running.wanted.send_replace(Some(publication));
         }

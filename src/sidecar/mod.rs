@@ -84,7 +84,7 @@ struct Process {
     leader_port: Option<LeaderPort>,
     /// Tasks that wait until the answers given out have been sent and have expired.
     settlements: JoinSet<OpId>,
-    /// The id of a `SettleAnswers` effect that had no answer to wait for.
+    /// The id of a `AwaitResponseExpiry` effect that had no answer to wait for.
     settled: Option<OpId>,
     /// Saves lease and term for the next process.
     state_dir: Option<StateDir>,
@@ -146,7 +146,7 @@ impl Process {
     /// Waits for one input. Every branch is cancel-safe.
     async fn wait(&mut self) -> Result<Input, SidecarError> {
         if let Some(id) = self.settled.take() {
-            return Ok(Input::Event(Event::AnswersSettled { id }));
+            return Ok(Input::Event(Event::ResponsesExpired { id }));
         }
         // A second Ctrl-C is for the command. Its stop has a time limit, and the lock is released after it.
         self.signals.exempt(if self.work.runs_command() { &[SIGINT] } else { &[] });
@@ -183,7 +183,7 @@ impl Process {
             report = self.shared.workers().next_report() => Ok(Input::Event(Event::Worker(report))),
             report = self.pod_label.next_report() => Ok(Input::ApiServer(report?)),
             Some(command) = self.commands.recv() => Ok(Input::Event(command)),
-            Some(settled) = self.settlements.join_next() => Ok(Input::Event(Event::AnswersSettled { id: settled? })),
+            Some(settled) = self.settlements.join_next() => Ok(Input::Event(Event::ResponsesExpired { id: settled? })),
             Some(ended) = self.listeners.join_next() => Err(ended?.into()),
             Some(failed) = OptionFuture::from(self.leader_port.as_mut().map(LeaderPort::failed)) => Err(failed.into()),
             died = self.locks.died() => Err(died.into()),
@@ -231,7 +231,7 @@ impl Process {
             self.locks.client.stop();
         }
         let next_step = self.run_effects(now);
-        self.election.inquire(now);
+        self.election.query_term_end(now);
         let candidate = self.election.candidate();
         self.suspicion.on_turn(now.boot, candidate.view(), candidate.record_wait());
         if let Some(heartbeat) = &self.heartbeat {
@@ -252,7 +252,7 @@ impl Process {
             return Turn::Event(Event::PodLife { ends_by, is_of_job });
         }
         if let KubernetesReport::Published(id) = report {
-            return Turn::Event(Event::Published { id });
+            return Turn::Event(Event::LabelSet { id });
         }
         self.metrics.observe_api_server(&report);
         self.reporter.report_api_server(&report);
@@ -291,18 +291,18 @@ impl Process {
                         .expect("only a candidate with a heartbeat port sends one")
                         .carry_out(effect);
                 }
-                Effect::SettleAnswers(id) => self.settle_answers(id),
-                Effect::Publish(publication) => self.pod_label.publish(publication),
+                Effect::AwaitResponseExpiry(id) => self.settle_answers(id),
+                Effect::SetLabel(publication) => self.pod_label.publish(publication),
                 Effect::StartWork { id, term, until } => self.work.start(id, term, until),
                 Effect::ExtendWork { id, until } => self.work.extend(id, until),
                 Effect::DrainWork { id, kill_at } => self.work.drain(id, kill_at),
                 Effect::StopWork { id, kill_at } => self.work.stop(id, kill_at),
-                Effect::Remember(memory) => {
+                Effect::SaveState(state) => {
                     if let Some(state_dir) = &self.state_dir {
-                        state_dir.remember(memory);
+                        state_dir.save(state);
                     }
                 }
-                Effect::Forget => {
+                Effect::DeleteState => {
                     if let Some(state_dir) = &self.state_dir {
                         state_dir.forget();
                     }

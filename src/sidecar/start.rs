@@ -55,8 +55,8 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let locks = locks.collect::<Result<_, _>>().map_err(SidecarError::Descriptors)?;
     let work = Work::new(config.work.as_ref(), me, locks)?;
     let recovery = state_dir.as_mut().map_or(Recovery::Nothing, StateDir::inherit);
-    let (remembers, key) = (state_dir.is_some(), peer.as_ref().map(|peer| peer.key));
-    let settings = Settings { nonce, recovery: recovery.clone(), remembers, heartbeat: peer, ..settings(config)? };
+    let (saves_state, key) = (state_dir.is_some(), peer.as_ref().map(|peer| peer.key));
+    let settings = Settings { nonce, recovery: recovery.clone(), saves_state, heartbeat: peer, ..settings(config)? };
     let election = Election::new(lock, settings);
     let pod_label = PodLabel::start(&config.pod_label, contender(config, &election));
     let metrics = Metrics::new(&me.name().name, &me.timings, api_server_use(config));
@@ -163,7 +163,7 @@ fn start_warnings(
 }
 
 fn start_probes(config: &Config, recovery: &Recovery) -> AppProbes {
-    let resumed = recovery.memory().and_then(|_| config.app_health.clone()).map(AppHealthConfig::of_resumed_term);
+    let resumed = recovery.saved_state().and_then(|_| config.app_health.clone()).map(AppHealthConfig::of_resumed_term);
     AppProbes::start(resumed.as_ref().or(config.app_health.as_ref()))
 }
 
@@ -233,7 +233,7 @@ fn settings(config: &Config) -> Result<Settings, SidecarError> {
         priority,
         prefer_after,
         address: config.leader_port.as_ref().map(LeaderPortConfig::address),
-        publishes: config.pod_label.is_on(),
+        labels_pod: config.pod_label.is_on(),
         works: config.work.is_some(),
         application,
         ..config.election.settings(random()?)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::election::etcd::{Answer, Call, CallError, CallErrorKind, WatchTarget};
+use bellwether::election::etcd::{Call, CallError, CallErrorKind, Response, WatchTarget};
 use bellwether::ids::{Identity, LeaseId, Revision};
 use simulation::etcd::{
     Behaviour, ClientRequest, ClusterOptions, ClusterOutput, LeaseExtension, ModelledCluster, OperatorAction, Ticket,
@@ -37,7 +37,7 @@ pub struct ModelEtcd {
     defect: Option<ModelDefect>,
     granted: BTreeSet<LeaseId>,
     leases: GrantedLeases,
-    answered: BTreeMap<Ticket, Result<Answer, CallError>>,
+    answered: BTreeMap<Ticket, Result<Response, CallError>>,
     renewed: BTreeMap<Ticket, KeepAliveResult>,
     heard: BTreeMap<Ticket, VecDeque<WatchReport>>,
     /// Until when a call may take, and to which member it was sent.
@@ -203,7 +203,7 @@ impl TestedEtcd for ModelEtcd {
         Ok(SentCall { who, id: ticket.0 })
     }
 
-    async fn outcome(&mut self, sent: SentCall) -> Result<Result<Answer, CallError>> {
+    async fn outcome(&mut self, sent: SentCall) -> Result<Result<Response, CallError>> {
         let ticket = Ticket(sent.id);
         let (until, _) = self.patience.remove(&ticket).context("the request was not sent")?;
         let within = Duration::from_nanos(until.saturating_sub(self.now));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bellwether::election::etcd::{
-    Answer, Body, Call, CallError, CallErrorKind, EtcdEvent, Layout, Request, WatchTarget,
+    Body, Call, CallError, CallErrorKind, EtcdEvent, Layout, Request, Response, WatchTarget,
 };
 use bellwether::ids::{EndpointId, Identity, LeaseId, OpId, Revision, StreamId, WatchId};
 use bellwether::stores::etcd::{Etcd, EtcdConfig};
@@ -28,7 +28,7 @@ const STALL_TIME_MAX: Duration = Duration::from_secs(600);
 /// One candidate's adapter, and what it has reported.
 struct CandidateClient {
     etcd: Etcd,
-    answered: BTreeMap<OpId, Result<Answer, CallError>>,
+    answered: BTreeMap<OpId, Result<Response, CallError>>,
     renewed: BTreeMap<StreamId, VecDeque<KeepAliveResult>>,
     heard: BTreeMap<WatchId, VecDeque<WatchReport>>,
 }
@@ -49,10 +49,10 @@ impl CandidateClient {
 
     fn take(&mut self, event: EtcdEvent) -> Result<()> {
         match event {
-            EtcdEvent::Answered { id, result } => {
+            EtcdEvent::Responded { id, result } => {
                 self.answered.insert(id, result);
             }
-            EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds } => {
+            EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds } => {
                 self.renewed.entry(stream).or_default().push_back(Ok((header, ttl_seconds)));
             }
             EtcdEvent::StreamEnded { stream, error } => self.renewed.entry(stream).or_default().push_back(Err(error)),
@@ -199,7 +199,7 @@ impl TestedEtcd for RealEtcd {
         Ok(SentCall { who, id })
     }
 
-    async fn outcome(&mut self, sent: SentCall) -> Result<Result<Answer, CallError>> {
+    async fn outcome(&mut self, sent: SentCall) -> Result<Result<Response, CallError>> {
         let until = self.patience.remove(&sent.id).context("the request was not sent")?;
         let client = self.client(sent.who)?;
         let answer = client.wait(until, |client| client.answered.remove(&OpId(sent.id))).await?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::etcd::{Answer, Call, CallError, Header, Layout, WatchTarget, WatchedChange};
+use bellwether::election::etcd::{Call, CallError, Header, Layout, Response, WatchTarget, WatchedChange};
 use bellwether::ids::{LeaseId, Revision};
 use simulation::etcd::{Behaviour, OperatorAction};
 
@@ -88,7 +88,7 @@ pub trait TestedEtcd {
     async fn send(&mut self, who: &'static str, member: usize, patience: Duration, call: Call) -> Result<SentCall>;
 
     /// The result of the call.
-    async fn outcome(&mut self, sent: SentCall) -> Result<Result<Answer, CallError>>;
+    async fn outcome(&mut self, sent: SentCall) -> Result<Result<Response, CallError>>;
 
     /// Sends one keep-alive with this timeout, on the stream to this member.
     async fn keep_alive(&mut self, member: usize, patience: Duration, lease: LeaseId) -> Result<KeepAliveResult>;

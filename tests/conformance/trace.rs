@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use bellwether::election::Readiness;
 use bellwether::election::etcd::{
-    Answer, Body, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord, Header, LockKey, Vetoes, WatchTarget,
-    WatchedChange,
+    Blockers, Body, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord, Header, LockKey, Response,
+    WatchTarget, WatchedChange,
 };
 use bellwether::ids::{Address, Epoch, Identity, LeaseId, Nonce, Priority, Protocol, Revision};
 use bellwether::named::Named as _;
@@ -57,7 +57,7 @@ impl Trace {
         who: &'static str,
         member: usize,
         call: Call,
-    ) -> Result<Result<Answer, CallError>> {
+    ) -> Result<Result<Response, CallError>> {
         let operation = call.operation().as_str();
         let result = ask(etcd, who, member, call).await?;
         let words = self.outcome(&result);
@@ -140,7 +140,7 @@ impl Trace {
         format!("at {}, {term}", self.revision(header.revision))
     }
 
-    pub fn outcome(&mut self, result: &Result<Answer, CallError>) -> String {
+    pub fn outcome(&mut self, result: &Result<Response, CallError>) -> String {
         match result {
             Ok(answer) => {
                 let body = self.body(&answer.body);
@@ -166,19 +166,19 @@ impl Trace {
         match body {
             Body::Probed { version: _, alarms } => format!("here, out of space {}", alarms.no_space),
             Body::Granted { ttl } => format!("granted {ttl:?}"),
-            Body::Observed { lock, candidates, candidates_total, around, vetoes } => {
+            Body::Observed { lock, candidates, candidates_total, around, blockers } => {
                 let list = |keys: &[CandidateKey]| keys.iter().map(|key| self.candidate(key)).collect::<Vec<_>>();
                 let lock = lock.as_ref().map(|lock| self.lock(lock));
                 let (candidates, around) = (list(candidates), list(around));
-                format!("{lock:?}, {candidates_total}: {candidates:?}, around {around:?}, {}", self.vetoes(*vetoes))
+                format!("{lock:?}, {candidates_total}: {candidates:?}, around {around:?}, {}", self.blockers(*blockers))
             }
-            Body::PlaceKept { lock, vetoes } => {
-                format!("kept: {:?}, {}", lock.as_ref().map(|lock| self.lock(lock)), self.vetoes(*vetoes))
+            Body::PlaceKept { lock, blockers } => {
+                format!("kept: {:?}, {}", lock.as_ref().map(|lock| self.lock(lock)), self.blockers(*blockers))
             }
             Body::Registered(key) => format!("registered {}", self.candidate(key)),
             Body::Amended(key) => format!("amended {:?}", key.as_ref().map(|key| self.candidate(key))),
-            Body::Claimed { won, lock, vetoes } => {
-                format!("won {won}: {:?}, {}", lock.as_ref().map(|lock| self.lock(lock)), self.vetoes(*vetoes))
+            Body::Claimed { won, lock, blockers } => {
+                format!("won {won}: {:?}, {}", lock.as_ref().map(|lock| self.lock(lock)), self.blockers(*blockers))
             }
             Body::Moved { lock, candidate } | Body::Appointed { lock, candidate } => {
                 let candidate = candidate.as_ref().map(|key| self.candidate(key));
@@ -188,9 +188,9 @@ impl Trace {
                 let candidate = candidate.as_ref().map(|key| self.candidate(key));
                 format!("resumed {candidate:?}: {:?}", lock.as_ref().map(|lock| self.lock(lock)))
             }
-            Body::Confirmed { lock, candidate, vetoes } => {
+            Body::Confirmed { lock, candidate, blockers } => {
                 let lock = lock.as_ref().map_or_else(|| "free".to_owned(), |lock| self.lock(lock));
-                format!("{lock}, {:?}, {}", candidate.as_ref().map(|key| self.candidate(key)), self.vetoes(*vetoes))
+                format!("{lock}, {:?}, {}", candidate.as_ref().map(|key| self.candidate(key)), self.blockers(*blockers))
             }
             Body::Announced => "announced".to_owned(),
             Body::Successor(successor) => format!("successor {successor:?}"),
@@ -201,9 +201,9 @@ impl Trace {
         }
     }
 
-    fn vetoes(&self, vetoes: Vetoes) -> String {
-        let held = vetoes.held.map(|held| (self.revision(held.create_revision), held.lease, held.ttl));
-        format!("{:?}, held {held:?}", Vetoes { held: None, ..vetoes })
+    fn blockers(&self, blockers: Blockers) -> String {
+        let held = blockers.held.map(|held| (self.revision(held.create_revision), held.lease, held.ttl));
+        format!("{:?}, held {held:?}", Blockers { held: None, ..blockers })
     }
 
     fn lock(&self, lock: &LockKey) -> String {
@@ -235,13 +235,18 @@ pub async fn ask(
     who: &'static str,
     member: usize,
     call: Call,
-) -> Result<Result<Answer, CallError>> {
+) -> Result<Result<Response, CallError>> {
     let sent = etcd.send(who, member, ANSWER_TIMEOUT, call).await?;
     etcd.outcome(sent).await
 }
 
 /// Makes a call that must succeed.
-pub async fn expect_answer(etcd: &mut impl TestedEtcd, who: &'static str, member: usize, call: Call) -> Result<Answer> {
+pub async fn expect_answer(
+    etcd: &mut impl TestedEtcd,
+    who: &'static str,
+    member: usize,
+    call: Call,
+) -> Result<Response> {
     let operation = call.operation().as_str();
     ask(etcd, who, member, call).await?.map_err(|error| anyhow!("{operation}: {error:?}"))
 }

@@ -91,7 +91,7 @@ async fn twenty_calls_at_once(adapter: &mut Adapter) -> Result<()> {
         adapter.send(0, CALL_TIMEOUT, Call::Confirm);
     }
     for _ in 0..20 {
-        ensure!(matches!(adapter.event().await?, EtcdEvent::Answered { result: Ok(_), .. }));
+        ensure!(matches!(adapter.event().await?, EtcdEvent::Responded { result: Ok(_), .. }));
     }
     Ok(())
 }
@@ -162,7 +162,7 @@ async fn after_etcd_forgets_a_token_the_stream_or_the_next_one_works() -> Result
     adapter.keep_alive(1, LEASE);
     match adapter.event().await? {
         // Before 3.4.42, 3.5.28 and 3.6.9, etcd requires no token here.
-        EtcdEvent::KeepAliveAnswered { ttl_seconds, .. } => assert_eq!(ttl_seconds, 30),
+        EtcdEvent::KeepAliveResponded { ttl_seconds, .. } => assert_eq!(ttl_seconds, 30),
         EtcdEvent::StreamEnded { error, .. } => {
             assert_eq!(error.kind, CallErrorKind::Unauthenticated, "{}", error.message);
             adapter.keep_alive(2, LEASE);

@@ -40,7 +40,7 @@ async fn a_silent_endpoint_delays_no_other_and_each_request_has_its_own_timeout(
     {
         let asked = adapter.send(endpoint, timeout, Call::Confirm);
         match adapter.event().await? {
-            EtcdEvent::Answered { id, result } => {
+            EtcdEvent::Responded { id, result } => {
                 assert_eq!((id, result.map(drop).map_err(|error| error.kind)), (asked, expected));
             }
             other => bail!("{other:?}"),
@@ -162,7 +162,7 @@ async fn requests_beyond_the_limit_are_refused() -> Result<()> {
     let mut kinds = Vec::new();
     for _ in 0..257 {
         match adapter.event().await? {
-            EtcdEvent::Answered { result: Err(error), .. } => kinds.push(error.kind),
+            EtcdEvent::Responded { result: Err(error), .. } => kinds.push(error.kind),
             other => bail!("{other:?}"),
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bellwether::election::etcd::{
-    Answer, Body, Call, CallError, CandidateRecord, ClaimGuard, EtcdEvent, Header, HeldKey, LockKey, Request,
+    Body, Call, CallError, CandidateRecord, ClaimGuard, EtcdEvent, Header, HeldKey, LockKey, Request, Response,
     WatchTarget,
 };
 use bellwether::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, PodRevision, Revision, StreamId, WatchId};
@@ -114,16 +114,16 @@ impl Adapter {
     }
 
     /// The answer to one request; other events are kept for [`event`](Self::event).
-    async fn answer(&mut self, wanted: OpId) -> Result<Result<Answer, CallError>> {
+    async fn answer(&mut self, wanted: OpId) -> Result<Result<Response, CallError>> {
         loop {
             match self.arrival().await? {
-                EtcdEvent::Answered { id, result } if id == wanted => return Ok(result),
+                EtcdEvent::Responded { id, result } if id == wanted => return Ok(result),
                 other => self.earlier.push_back(other),
             }
         }
     }
 
-    pub async fn try_call(&mut self, call: Call) -> Result<Result<Answer, CallError>> {
+    pub async fn try_call(&mut self, call: Call) -> Result<Result<Response, CallError>> {
         self.try_call_at(0, CALL_TIMEOUT, call).await
     }
 
@@ -132,12 +132,12 @@ impl Adapter {
         endpoint: usize,
         timeout: Duration,
         call: Call,
-    ) -> Result<Result<Answer, CallError>> {
+    ) -> Result<Result<Response, CallError>> {
         let id = self.send(endpoint, timeout, call);
         self.answer(id).await
     }
 
-    pub async fn call(&mut self, call: Call) -> Result<Answer> {
+    pub async fn call(&mut self, call: Call) -> Result<Response> {
         let operation = call.operation().as_str();
         self.try_call(call).await?.map_err(|error| anyhow::anyhow!("{operation}: {error:?}"))
     }
@@ -149,7 +149,7 @@ impl Adapter {
         }
     }
 
-    pub async fn grant(&mut self, lease: LeaseId, ttl: Duration) -> Result<Answer> {
+    pub async fn grant(&mut self, lease: LeaseId, ttl: Duration) -> Result<Response> {
         self.call(Call::Grant { lease, ttl }).await
     }
 
@@ -162,7 +162,7 @@ impl Adapter {
             .await?
             .body
         {
-            Body::Claimed { won, vetoes, .. } => Ok((won, vetoes.held)),
+            Body::Claimed { won, blockers, .. } => Ok((won, blockers.held)),
             other => bail!("expected a claim, got {other:?}"),
         }
     }
@@ -192,7 +192,7 @@ impl Adapter {
     /// The next event, which must be an answer on this stream. Returns its header and its TTL in seconds.
     pub async fn renewal(&mut self, wanted: u64) -> Result<(Header, i64)> {
         match self.event().await? {
-            EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds } if stream == StreamId(wanted) => {
+            EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds } if stream == StreamId(wanted) => {
                 Ok((header, ttl_seconds))
             }
             other => bail!("expected an answer on stream {wanted}, got {other:?}"),

@@ -1,6 +1,7 @@
 //! The etcd adapter against real etcd.
 
 mod auth;
+mod blockers;
 mod calls;
 mod delays;
 mod failures;
@@ -15,5 +16,4 @@ mod rotation;
 mod snapshot;
 mod status_refuser;
 mod tls;
-mod vetoes;
 mod watch;

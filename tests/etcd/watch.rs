@@ -67,7 +67,7 @@ async fn a_candidate_s_watch_sees_that_candidate_only() -> Result<()> {
     let registered = loop {
         match adapter.event().await? {
             EtcdEvent::WatchChanged { change: WatchedChange::CandidatePut(candidate), .. } => break candidate,
-            EtcdEvent::Answered { id: answered, .. } if answered == id => {}
+            EtcdEvent::Responded { id: answered, .. } if answered == id => {}
             other => bail!("{other:?}"),
         }
     };
@@ -76,7 +76,7 @@ async fn a_candidate_s_watch_sees_that_candidate_only() -> Result<()> {
     loop {
         match adapter.event().await? {
             EtcdEvent::WatchChanged { change: WatchedChange::Deleted(_), .. } => return Ok(()),
-            EtcdEvent::Answered { id: answered, .. } if answered == id => {}
+            EtcdEvent::Responded { id: answered, .. } if answered == id => {}
             other => bail!("{other:?}"),
         }
     }

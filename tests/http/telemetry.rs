@@ -126,7 +126,7 @@ async fn events_are_counted() -> Result<()> {
         },
         Notice::Renewed(Duration::from_millis(3)),
         Notice::RenewalFailed(RenewalFailure::Timeout),
-        Notice::ClaimAnswered(ClaimResult::Lost),
+        Notice::ClaimFinished(ClaimResult::Lost),
         Notice::TookOver(Duration::from_millis(30)),
         Notice::EtcdFailed { endpoint, operation: Operation::Watch, kind: CallErrorKind::Compacted, message },
         Notice::StoreSilent,

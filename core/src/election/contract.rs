@@ -1,7 +1,7 @@
 //! The interface between leadership and the lock. Leadership does not know how a lock is won, kept and lost. The lock
 //! knows no details of answers, work, labels and the application.
 //!
-//! Leadership tells the lock what it wants with a [`Directive`]. The lock reports what happened with a [`LockUpdate`].
+//! Leadership tells the lock what it wants with a [`DesiredState`]. The lock reports what happened with a [`LockUpdate`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use crate::time::{Instant, Until};
 /// What leadership wants from the lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own, and all combinations occur")]
-pub(super) struct Directive {
+pub(super) struct DesiredState {
     pub(super) task: LockTask,
     /// Clients may still rely on answers that were given as leader.
-    pub(super) answers_are_valid: bool,
+    pub(super) responses_are_valid: bool,
     /// Work that was started as leader is still running. A standby must not claim the lock meanwhile.
     pub(super) work_is_running: bool,
     /// The candidate that is to lead after this one.
@@ -38,16 +38,16 @@ pub(super) struct Directive {
     /// It is not known yet whether this candidate may join, so its start is not over.
     pub(super) is_lock_check_pending: bool,
     /// What the heartbeat wants. Leadership leaves it empty.
-    pub(super) deputy: DeputyDirective,
+    pub(super) deputy: DeputyDesiredState,
 }
 
 /// What the heartbeat wants from the lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct DeputyDirective {
-    /// See [`RightToLead::promised`].
+pub(super) struct DeputyDesiredState {
+    /// See [`LeaderDeadlines::promised`].
     pub(super) promised: Option<Until>,
     pub(super) naming: Naming,
-    pub(super) duty: Duty,
+    pub(super) task: DeputyTask,
     /// The leader must find out whether the store responds to it. So it reads at this instant, unless a request that
     /// was sent from then on has had a response.
     pub(super) tests_store_at: Option<Instant>,
@@ -71,7 +71,7 @@ impl Naming {
 
 /// What the lock must do for a standby's side of the heartbeat.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Duty {
+pub(super) enum DeputyTask {
     #[default]
     None,
     /// A connection to the leader ended at this instant. Read its `peer` again, unless a watch shows that.
@@ -84,7 +84,7 @@ pub(super) enum Duty {
 
 /// What the lock shows to a standby's side of the heartbeat.
 #[derive(Clone, Debug)]
-pub(super) enum Sight {
+pub(super) enum SeenHolder {
     /// The lock has not been read, or it is an old record.
     Unknown,
     NoOtherLeader,
@@ -161,11 +161,11 @@ pub(super) enum LockUpdate {
     /// is not known yet.
     CoolDownEnded,
     /// This candidate now leads this term, for this reason.
-    Won { term: Term, right: RightToLead, reason: Reason },
+    Won { term: Term, deadlines: LeaderDeadlines, reason: Reason },
     /// The right to lead now ends later or earlier than before.
-    RightChanged(RightToLead),
+    DeadlinesChanged(LeaderDeadlines),
     /// After [`LockTask::Regain`]: the lock was held all the time. The promise may still be missing.
-    Regained(RightToLead),
+    Regained(LeaderDeadlines),
     /// The lock is lost.
     Lost(Reason),
     /// If this candidate leads, it must resign and let others lead for a while.
@@ -185,7 +185,7 @@ pub(super) enum LockUpdate {
 
 /// The right to lead, with its end.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct RightToLead {
+pub(super) struct LeaderDeadlines {
     /// The end according to the last renewal.
     pub(super) until: Until,
     /// A possibly earlier end, set when the keep-alive stream has closed.
@@ -194,10 +194,10 @@ pub(super) struct RightToLead {
     pub(super) promised: Option<Until>,
 }
 
-impl RightToLead {
+impl LeaderDeadlines {
     /// The instant from which this candidate must not act as leader. The reconnect window does not apply with a promise,
     /// which shows that the leader is not cut off.
-    pub(super) fn end(&self) -> Until {
+    pub(super) fn earliest(&self) -> Until {
         match self.promised {
             Some(promised) if Protection::PromiseAlone.is_off() => promised,
             Some(promised) => self.until.and(promised),
@@ -220,31 +220,31 @@ pub(super) enum LockStatus {
 /// The lock's side of the interface.
 #[derive(Clone, Debug)]
 pub(super) struct LeadershipLink {
-    pub(super) directive: Directive,
+    pub(super) desired: DesiredState,
     pub(super) status: LockStatus,
     updates: VecDeque<LockUpdate>,
     /// The right to lead that leadership was last told.
-    reported: Option<RightToLead>,
+    reported: Option<LeaderDeadlines>,
 }
 
 impl LeadershipLink {
-    pub(super) const fn new(directive: Directive) -> Self {
-        Self { directive, status: LockStatus::Unknown, updates: VecDeque::new(), reported: None }
+    pub(super) const fn new(desired: DesiredState) -> Self {
+        Self { desired, status: LockStatus::Unknown, updates: VecDeque::new(), reported: None }
     }
 
-    /// The next update for leadership. `right` is the current right to lead, if there is one.
-    pub(super) fn poll(&mut self, right: Option<RightToLead>) -> Option<LockUpdate> {
+    /// The next update for leadership. `deadlines` is the current right to lead, if there is one.
+    pub(super) fn poll(&mut self, deadlines: Option<LeaderDeadlines>) -> Option<LockUpdate> {
         if let Some(update) = self.updates.pop_front() {
             return Some(update);
         }
-        let (LockStatus::Holding(_), Some(right)) = (self.status, right) else { return None };
-        let right = self.limit(right);
-        (self.reported.replace(right) != Some(right)).then_some(LockUpdate::RightChanged(right))
+        let (LockStatus::Holding(_), Some(deadlines)) = (self.status, deadlines) else { return None };
+        let deadlines = self.limit(deadlines);
+        (self.reported.replace(deadlines) != Some(deadlines)).then_some(LockUpdate::DeadlinesChanged(deadlines))
     }
 
     /// The right that a renewal gives, limited by the deputy's promise.
-    pub(super) const fn limit(&self, right: RightToLead) -> RightToLead {
-        RightToLead { promised: self.directive.deputy.promised, ..right }
+    pub(super) const fn limit(&self, deadlines: LeaderDeadlines) -> LeaderDeadlines {
+        LeaderDeadlines { promised: self.desired.deputy.promised, ..deadlines }
     }
 
     pub(super) fn notify(&mut self, update: LockUpdate) {
@@ -257,18 +257,18 @@ impl LeadershipLink {
         self.notify(LockUpdate::Ready(reason));
     }
 
-    pub(super) fn win(&mut self, term: Term, right: RightToLead, reason: Reason) {
+    pub(super) fn win(&mut self, term: Term, deadlines: LeaderDeadlines, reason: Reason) {
         self.status = LockStatus::Holding(term);
-        self.directive.deputy = DeputyDirective::default();
-        self.reported = Some(right);
-        self.notify(LockUpdate::Won { term, right, reason });
+        self.desired.deputy = DeputyDesiredState::default();
+        self.reported = Some(deadlines);
+        self.notify(LockUpdate::Won { term, deadlines, reason });
     }
 
     /// A renewal has shown that the lock was held all the time, although `until` had passed.
-    pub(super) fn regain(&mut self, right: RightToLead) {
-        let right = self.limit(right);
-        self.reported = Some(right);
-        self.notify(LockUpdate::Regained(right));
+    pub(super) fn regain(&mut self, deadlines: LeaderDeadlines) {
+        let deadlines = self.limit(deadlines);
+        self.reported = Some(deadlines);
+        self.notify(LockUpdate::Regained(deadlines));
     }
 
     pub(super) fn lose(&mut self, reason: Reason) {
@@ -288,7 +288,7 @@ impl LeadershipLink {
 
     /// Ends the cool-down. Whether this candidate may lead is decided separately.
     pub(super) fn end_cool_down(&mut self) {
-        if let LockTask::Contend { not_before } = &mut self.directive.task {
+        if let LockTask::Contend { not_before } = &mut self.desired.task {
             *not_before = None;
         }
         self.notify(LockUpdate::CoolDownEnded);
@@ -296,7 +296,7 @@ impl LeadershipLink {
 
     /// The earliest instant for a claim, unless no other candidate wants the lock.
     pub(super) const fn not_before(&self) -> Option<Instant> {
-        match self.directive.task {
+        match self.desired.task {
             LockTask::Contend { not_before } => not_before,
             LockTask::Watch
             | LockTask::Resume
@@ -310,36 +310,36 @@ impl LeadershipLink {
     /// The priority that this candidate shows to the others. During a cool-down it is 0, or a leader with
     /// `--prefer-after` would undo the resignation.
     pub(super) const fn shown_priority(&self, configured: Priority) -> Priority {
-        if self.not_before().is_some() || self.directive.hides_priority { Priority(0) } else { configured }
+        if self.not_before().is_some() || self.desired.hides_priority { Priority(0) } else { configured }
     }
 
     pub(super) const fn proposed_successor(&self) -> Option<&Identity> {
-        if let Some(Successor::Proposed(identity)) = &self.directive.successor { Some(identity) } else { None }
+        if let Some(Successor::Proposed(identity)) = &self.desired.successor { Some(identity) } else { None }
     }
 
     pub(super) const fn named_successor(&self) -> Option<&Identity> {
-        if let Some(Successor::Named(identity)) = &self.directive.successor { Some(identity) } else { None }
+        if let Some(Successor::Named(identity)) = &self.desired.successor { Some(identity) } else { None }
     }
 
     /// Whether clients or work may act on a term of this candidate, even if it has lost that term.
     pub(super) fn is_relied_on(&self) -> bool {
-        let Directive { task, answers_are_valid, work_is_running, .. } = self.directive;
-        answers_are_valid || work_is_running || task == LockTask::Keep || self.leading_term().is_some()
+        let DesiredState { task, responses_are_valid, work_is_running, .. } = self.desired;
+        responses_are_valid || work_is_running || task == LockTask::Keep || self.leading_term().is_some()
     }
 
     /// Whether the process ends.
     pub(super) fn is_leaving(&self) -> bool {
-        self.directive.task == LockTask::Release { leave: true }
+        self.desired.task == LockTask::Release { leave: true }
     }
 
     /// Whether the state of the lock is not known yet.
     pub(super) fn is_starting(&self) -> bool {
-        self.status == LockStatus::Unknown && !self.directive.task.is_standing_down()
+        self.status == LockStatus::Unknown && !self.desired.task.is_standing_down()
     }
 
     /// Whether it is a standby or an observer.
     pub(super) fn is_standing_by(&self) -> bool {
-        self.status == LockStatus::NoTerm && !self.directive.task.is_standing_down()
+        self.status == LockStatus::NoTerm && !self.desired.task.is_standing_down()
     }
 
     /// Whether it is starting, a standby or an observer.
@@ -349,13 +349,13 @@ impl LeadershipLink {
 
     /// Whether its right to lead has ended, and it is not known yet whether it still holds the lock.
     pub(super) fn is_in_jeopardy(&self) -> bool {
-        self.term().is_some() && self.directive.task == LockTask::Regain
+        self.term().is_some() && self.desired.task == LockTask::Regain
     }
 
     /// The term that it leads, or may lead again after jeopardy.
     pub(super) fn term(&self) -> Option<Term> {
         match self.status {
-            LockStatus::Holding(term) if !self.directive.task.is_standing_down() => Some(term),
+            LockStatus::Holding(term) if !self.desired.task.is_standing_down() => Some(term),
             LockStatus::Holding(_) | LockStatus::Unknown | LockStatus::NoTerm => None,
         }
     }

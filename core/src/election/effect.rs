@@ -8,7 +8,7 @@ use super::etcd::EtcdEffect;
 use super::heartbeat::HeartbeatEffect;
 use super::notice::Notice;
 use super::record::RecordEffect;
-use super::settings::Memory;
+use super::settings::SavedState;
 use crate::ids::{Identity, OpId, Term};
 use crate::time::{Instant, Until};
 
@@ -21,11 +21,11 @@ pub enum Effect {
     Record(RecordEffect),
     /// Communicate with the leader or with a standby.
     Heartbeat(HeartbeatEffect),
-    /// Report `Event::AnswersSettled` when every answer that was computed from an older view has been sent, and the
+    /// Report `Event::ResponsesExpired` when every answer that was computed from an older view has been sent, and the
     /// validity of the last one (`valid_for_ms`) has expired.
-    SettleAnswers(OpId),
-    /// Make this role visible in the cluster, in place of every earlier one. Then report `Event::Published`.
-    Publish(Publication),
+    AwaitResponseExpiry(OpId),
+    /// Make this role visible in the cluster, in place of every earlier one. Then report `Event::LabelSet`.
+    SetLabel(LabelUpdate),
     /// Start the work: what runs only while this candidate leads. No other work is running at that moment.
     StartWork {
         /// The id of the work, for events and later effects.
@@ -59,10 +59,10 @@ pub enum Effect {
         kill_at: Instant,
     },
     /// Save this state for the next process of this candidate, in place of the state saved before.
-    Remember(Memory),
+    SaveState(SavedState),
     /// Delete the saved state. This must be done before the next effect is carried out, which may release the lock. If
     /// this process dies then, the store may apply the release late, after the next process has resumed the term.
-    Forget,
+    DeleteState,
     /// Write this to the log and the metrics.
     Tell(Notice),
     /// The candidate has stopped, so the driver must end.
@@ -71,8 +71,8 @@ pub enum Effect {
 
 /// The role that a candidate's pod must show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Publication {
-    /// Comes back in `Event::Published`.
+pub struct LabelUpdate {
+    /// Comes back in `Event::LabelSet`.
     pub id: OpId,
     /// What the label and the annotation must say.
     pub role: Role,

@@ -16,19 +16,19 @@ use crate::workers::WorkerReport;
 pub enum Event {
     /// etcd answered, or the connection to it has changed.
     Etcd(EtcdEvent),
-    /// An inquiry from [`poll_inquiry`](super::Candidate::poll_inquiry) has ended.
+    /// An inquiry from [`poll_term_end_query`](super::Candidate::poll_term_end_query) has ended.
     Finding(Finding),
     /// The store of the shared record answered, or the record has changed.
     Record(RecordEvent),
     /// The leader or a standby has sent something, or its connection has ended.
     Heartbeat(HeartbeatEvent),
-    /// After `Effect::SettleAnswers`: every answer computed before it has been sent and has expired.
-    AnswersSettled {
+    /// After `Effect::AwaitResponseExpiry`: every answer computed before it has been sent and has expired.
+    ResponsesExpired {
         /// The id of the effect that this answers.
         id: OpId,
     },
     /// The role of this publication is visible in the cluster.
-    Published {
+    LabelSet {
         /// The publication's id.
         id: OpId,
     },

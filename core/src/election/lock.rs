@@ -3,14 +3,14 @@
 
 use std::sync::Arc;
 
-use super::contract::{Directive, LockUpdate, Sight};
-use super::etcd::{Alarms, Inquiry};
+use super::contract::{DesiredState, LockUpdate, SeenHolder};
+use super::etcd::{Alarms, TermEndQuery};
 use super::etcd_lock::EtcdLock;
 use super::event::Event;
 use super::not_leading::NotLeading;
 use super::outbox::Outbox;
 use super::record_lock::RecordLock;
-use super::settings::{LockKind, Memory, Settings};
+use super::settings::{LockKind, SavedState, Settings};
 use super::term_log::TermLog;
 use super::view::{CandidateView, EndpointView, KnownLeader, StoreContact};
 use crate::ids::{Address, Identity};
@@ -38,10 +38,10 @@ macro_rules! dispatch {
 }
 
 impl Lock {
-    pub(super) fn new(settings: Arc<Settings>, directive: Directive, now: ClockReading, out: Outbox) -> Self {
+    pub(super) fn new(settings: Arc<Settings>, desired: DesiredState, now: ClockReading, out: Outbox) -> Self {
         match settings.lock {
-            LockKind::Etcd(_) => Self::Etcd(EtcdLock::new(settings, directive, now, out)),
-            LockKind::Record(kind) => Self::Record(RecordLock::new(settings, kind, directive, now, out)),
+            LockKind::Etcd(_) => Self::Etcd(EtcdLock::new(settings, desired, now, out)),
+            LockKind::Record(kind) => Self::Record(RecordLock::new(settings, kind, desired, now, out)),
         }
     }
 
@@ -56,9 +56,9 @@ impl Lock {
     }
 
     /// A record shows by itself how a term ended.
-    pub(super) fn poll_inquiry(&mut self, now: Instant) -> Option<Inquiry> {
+    pub(super) fn poll_term_end_query(&mut self, now: Instant) -> Option<TermEndQuery> {
         match self {
-            Self::Etcd(lock) => lock.poll_inquiry(now),
+            Self::Etcd(lock) => lock.poll_term_end_query(now),
             Self::Record(_) => None,
         }
     }
@@ -74,8 +74,8 @@ impl Lock {
     }
 
     /// Sets what leadership wants from now on. Returns whether that has changed.
-    pub(super) fn set_directive(&mut self, now: ClockReading, directive: Directive) -> bool {
-        dispatch!(self, lock => lock.set_directive(now, directive))
+    pub(super) fn set_desired_state(&mut self, now: ClockReading, desired: DesiredState) -> bool {
+        dispatch!(self, lock => lock.set_desired_state(now, desired))
     }
 
     /// The next update for leadership.
@@ -93,20 +93,20 @@ impl Lock {
         dispatch!(self, lock => lock.advance_release(now));
     }
 
-    /// Starts everything that the directive needs and that is not running yet.
+    /// Starts everything that the desired state needs and that is not running yet.
     pub(super) fn advance(&mut self, now: ClockReading) {
         dispatch!(self, lock => lock.advance(now));
     }
 
     /// The state to save, so that the next process of this candidate can resume the term. Present from the first
     /// confirmed renewal until the lock is released or lost.
-    pub(super) fn memory(&self) -> Option<Memory> {
-        dispatch!(self, lock => lock.memory())
+    pub(super) fn saved_state(&self) -> Option<SavedState> {
+        dispatch!(self, lock => lock.saved_state())
     }
 
     /// Whether the store may still have the lock of this saved state, and a later process could release it.
-    pub(super) fn may_remain(&self, memory: &Memory) -> bool {
-        dispatch!(self, lock => lock.may_remain(memory))
+    pub(super) fn may_remain(&self, saved: &SavedState) -> bool {
+        dispatch!(self, lock => lock.may_remain(saved))
     }
 
     /// When the lock must be handled next.
@@ -135,8 +135,8 @@ impl Lock {
     }
 
     /// What a standby's side of the heartbeat must know.
-    pub(super) fn sight(&self) -> Sight {
-        dispatch!(self, lock => lock.sight())
+    pub(super) fn seen_holder(&self) -> SeenHolder {
+        dispatch!(self, lock => lock.seen_holder())
     }
 
     /// Whether a deputy's release could succeed.

@@ -29,7 +29,7 @@ mod view;
 pub use candidate::Candidate;
 pub use deputy::{CALLERS_MAX, PING_INTERVAL};
 pub use diagnosis::{Ability, LeaderEvidence, WorkStatus};
-pub use effect::{Effect, Publication, Role};
+pub use effect::{Effect, LabelUpdate, Role};
 pub use etcd_lock::{Rank, drop_second_keys, order_of_claims};
 pub use event::{AppHealth, CommandState, Event, LockCheck, PodCondition};
 pub use force_release::{BlockingLock, ForcedWrite, RenewalWatch, WatchVerdict, watch_time};
@@ -47,7 +47,7 @@ pub use record::{
     RecordCreation, RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordNote, RecordRequest,
     RecordSpec, RecordWrite, STANDBYS_MAX, SharedRecord,
 };
-pub use settings::{AppHealthCheck, Held, LockKind, Memory, Participation, Recovery, Settings};
+pub use settings::{AppHealthCheck, Held, LockKind, Participation, Recovery, SavedState, Settings};
 pub use succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT_MAX};
 pub use term_end::{Leaderless, TermEnd};
 pub use view::{

@@ -42,7 +42,7 @@ pub enum Notice {
     /// A renewal attempt failed.
     RenewalFailed(RenewalFailure),
     /// A claim was answered.
-    ClaimAnswered(ClaimResult),
+    ClaimFinished(ClaimResult),
     /// This candidate became the leader this long after it had seen the lock free.
     TookOver(Duration),
     /// A term is over.

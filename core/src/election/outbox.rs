@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::effect::Effect;
 use super::notice::Notice;
-use super::settings::Memory;
+use super::settings::SavedState;
 use crate::ids::{DialId, OpId, StreamId, WatchId};
 use crate::random::Random;
 
@@ -15,13 +15,13 @@ pub(super) struct Outbox {
     next_id: u64,
     pub(super) random: Random,
     /// The state that is saved for the next process. This process or the one before it has saved it.
-    remembered: Option<Memory>,
+    saved: Option<SavedState>,
 }
 
 impl Outbox {
-    /// `remembered` is the state that the process before this one saved.
-    pub(super) const fn new(random: Random, remembered: Option<Memory>) -> Self {
-        Self { effects: VecDeque::new(), next_id: 0, random, remembered }
+    /// `saved` is the state that the process before this one saved.
+    pub(super) const fn new(random: Random, saved: Option<SavedState>) -> Self {
+        Self { effects: VecDeque::new(), next_id: 0, random, saved }
     }
 
     pub(super) fn push(&mut self, effect: Effect) {
@@ -37,24 +37,24 @@ impl Outbox {
     }
 
     /// Saves this state for the next process, in place of the state saved before. `None` deletes the saved state.
-    pub(super) fn remember(&mut self, memory: Option<Memory>) {
-        if memory == self.remembered {
+    pub(super) fn save_state(&mut self, saved: Option<SavedState>) {
+        if saved == self.saved {
             return;
         }
-        let was_of_term = self.remembered.as_ref().is_some_and(|before| !before.is_for_release);
-        if memory.as_ref().is_none_or(|memory| memory.is_for_release && was_of_term) {
+        let was_of_term = self.saved.as_ref().is_some_and(|before| !before.is_for_release);
+        if saved.as_ref().is_none_or(|saved| saved.is_for_release && was_of_term) {
             // Delete the saved state before any request of this turn is sent. Otherwise this process could send a
             // release and die, the next process could resume the term, and the late release would remove its lock.
-            // The queue can hold the effects of two turns, so an older `Remember` may still be in it.
-            self.effects.retain(|effect| !matches!(effect, Effect::Remember(_)));
-            self.effects.push_front(Effect::Forget);
+            // The queue can hold the effects of two turns, so an older `SaveState` may still be in it.
+            self.effects.retain(|effect| !matches!(effect, Effect::SaveState(_)));
+            self.effects.push_front(Effect::DeleteState);
         }
-        self.effects.extend(memory.clone().map(Effect::Remember));
-        self.remembered = memory;
+        self.effects.extend(saved.clone().map(Effect::SaveState));
+        self.saved = saved;
     }
 
-    pub(super) const fn remembered(&self) -> Option<&Memory> {
-        self.remembered.as_ref()
+    pub(super) const fn saved_state(&self) -> Option<&SavedState> {
+        self.saved.as_ref()
     }
 
     const fn next_id(&mut self) -> u64 {

@@ -38,12 +38,12 @@ pub struct Settings {
     pub seed: u64,
     /// Distinguishes this process from all others, even from one with the same identity and the same lease.
     pub nonce: Nonce,
-    /// Whether the role is published. If not, the core sends no `Effect::Publish`.
-    pub publishes: bool,
+    /// Whether the role is published. If not, the core sends no `Effect::SetLabel`.
+    pub labels_pod: bool,
     /// Whether there is work to run as leader. If not, the core sends no `Effect::StartWork`.
     pub works: bool,
-    /// Whether state is saved for the next process. If not, the core sends no `Effect::Remember`.
-    pub remembers: bool,
+    /// Whether state is saved for the next process. If not, the core sends no `Effect::SaveState`.
+    pub saves_state: bool,
     /// Whether it may lead.
     pub part: Participation,
     /// Whether the application's health is checked.
@@ -71,9 +71,9 @@ impl Settings {
             lock,
             seed,
             nonce: Nonce(seed),
-            publishes: false,
+            labels_pod: false,
             works: false,
-            remembers: false,
+            saves_state: false,
             part: Participation::Candidate,
             application: AppHealthCheck::NotChecked,
             lock_check: LockCheck::Passed,
@@ -130,11 +130,11 @@ pub enum Recovery {
     /// Nothing that can be used.
     Nothing,
     /// A term to resume. The caller must make sure that no other process uses it any more.
-    Resume(Memory),
+    Resume(SavedState),
     /// A lock to release, so that the next leader does not have to wait until it expires.
     Release {
         /// What the earlier process held.
-        memory: Memory,
+        saved: SavedState,
         /// When all answers that the earlier process can have given have expired.
         not_before: Instant,
     },
@@ -144,8 +144,8 @@ impl Recovery {
     /// A term that must not be resumed is released, whatever the caller has asked for.
     pub(crate) fn checked(self, now: Instant) -> Self {
         match self {
-            Self::Resume(memory) if !memory.is_resumable() => {
-                Self::Release { not_before: now.after(memory.validity.min(memory.ttl)), memory }
+            Self::Resume(saved) if !saved.is_resumable() => {
+                Self::Release { not_before: now.after(saved.validity.min(saved.ttl)), saved }
             }
             Self::Nothing | Self::Resume(_) | Self::Release { .. } => self,
         }
@@ -155,24 +155,24 @@ impl Recovery {
     pub(crate) fn answers_until(&self, now: Instant) -> Instant {
         match self {
             Self::Nothing => now,
-            Self::Resume(memory) => now.after(memory.validity),
+            Self::Resume(saved) => now.after(saved.validity),
             Self::Release { not_before, .. } => *not_before,
         }
     }
 
     /// The state that the earlier process saved.
     #[must_use]
-    pub const fn memory(&self) -> Option<&Memory> {
+    pub const fn saved_state(&self) -> Option<&SavedState> {
         match self {
             Self::Nothing => None,
-            Self::Resume(memory) | Self::Release { memory, .. } => Some(memory),
+            Self::Resume(saved) | Self::Release { saved, .. } => Some(saved),
         }
     }
 }
 
 /// The saved state: what the next process needs to resume a term after this process has died.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Memory {
+pub struct SavedState {
     /// What the process held.
     pub held: Held,
     /// How long the lock stays held after a renewal, in whole seconds.
@@ -187,7 +187,7 @@ pub struct Memory {
     pub is_for_release: bool,
 }
 
-impl Memory {
+impl SavedState {
     /// Whether the process was moving its keys to a new lease. Its term is then released, and never resumed.
     #[must_use]
     pub const fn is_of_move(&self) -> bool {

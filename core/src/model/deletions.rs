@@ -14,7 +14,7 @@ impl EtcdStore {
         let attached = self.candidates.values().filter(|key| key.lease == Some(lease));
         let candidates: Vec<Identity> = attached.map(|key| key.identity.clone()).collect();
         let announces = self.announcement.as_ref().is_some_and(|(lock, _)| lock.lease == Some(lease));
-        let has_held = self.vetoes.held.is_some_and(|held| held.lease == Some(lease));
+        let has_held = self.blockers.held.is_some_and(|held| held.lease == Some(lease));
         if holds_lock || announces || has_held || !candidates.is_empty() {
             self.increment_revision();
         }
@@ -101,7 +101,7 @@ impl EtcdStore {
     }
 
     pub(super) fn remove_held_if(&mut self, is_meant: impl FnOnce(&HeldKey) -> bool) -> bool {
-        self.vetoes.held.take_if(|held| is_meant(held)).map(|_| self.record_deletion(WatchTarget::Held)).is_some()
+        self.blockers.held.take_if(|held| is_meant(held)).map(|_| self.record_deletion(WatchTarget::Held)).is_some()
     }
 
     pub(super) fn remove_candidate(&mut self, identity: &Identity) -> bool {

@@ -24,7 +24,7 @@ impl EtcdStore {
             self.increment_revision();
             let (lease, mod_revision) = (Some(to), self.revision);
             if let Some(lock) = lock {
-                if let Some(held) = self.vetoes.held.as_mut().filter(|it| it.lease == Some(from)) {
+                if let Some(held) = self.blockers.held.as_mut().filter(|it| it.lease == Some(from)) {
                     (held.lease, held.ttl) = (lease, ttl);
                 }
                 self.put_lock(LockKey { lease, mod_revision, ..lock });

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::{Behaviour, CandidateCall, ClaimStore, OperatorAction, StoreKind, StoreRefusal};
 use crate::election::etcd::{
-    Alarms, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, ClaimGuard,
-    FRONT_SIZE, HeldKey, Layout, LockKey, Place, Vetoes, WatchTarget, WatchedChange,
+    Alarms, Blockers, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord,
+    ClaimGuard, FRONT_SIZE, HeldKey, Layout, LockKey, Place, WatchTarget, WatchedChange,
 };
 use crate::ids::{Identity, LeaseId, Revision};
 
@@ -36,7 +36,7 @@ pub struct EtcdStore {
     /// The candidate keys.
     pub candidates: BTreeMap<Identity, CandidateKey>,
     /// The keys that forbid leading.
-    pub vetoes: Vetoes,
+    pub blockers: Blockers,
     /// The keys of named locks. They have revisions of their own, and their leases are those above.
     pub claims: ClaimStore,
     behaviour: Behaviour,
@@ -57,7 +57,7 @@ impl EtcdStore {
             leases: BTreeMap::new(),
             lock: None,
             candidates: BTreeMap::new(),
-            vetoes: Vetoes::default(),
+            blockers: Blockers::default(),
             claims: ClaimStore::new(StoreKind::Etcd),
             behaviour,
             lease_ttl_min,
@@ -117,7 +117,7 @@ impl EtcdStore {
             Call::MarkReset { epoch } => {
                 self.increment_revision();
                 // The mark replaces the announcement.
-                (self.vetoes.reset_in, self.announcement) = (Some(*epoch), None);
+                (self.blockers.reset_in, self.announcement) = (Some(*epoch), None);
                 Body::Marked
             }
         };
@@ -144,7 +144,7 @@ impl EtcdStore {
             OperatorAction::PutElsewhere => self.increment_revision(),
             OperatorAction::OtherLayout { is_there } => {
                 self.increment_revision();
-                self.vetoes.other_layout = *is_there;
+                self.blockers.other_layout = *is_there;
             }
         }
         self.follow_the_queue();
@@ -181,7 +181,7 @@ impl EtcdStore {
         let exists =
             |(name, at): &(Identity, Revision)| self.candidates.get(name).is_some_and(|key| key.create_revision == *at);
         if place.is_some_and(|place| !place.unless.is_empty() && place.unless.iter().all(exists)) {
-            return Body::PlaceKept { lock: self.lock.clone(), vetoes: self.vetoes };
+            return Body::PlaceKept { lock: self.lock.clone(), blockers: self.blockers };
         }
         let mut candidates: Vec<CandidateKey> = self.candidates.values().cloned().collect();
         candidates.sort_by_key(|key| key.create_revision);
@@ -193,7 +193,7 @@ impl EtcdStore {
         around.extend(candidates.last().filter(|_| place.is_some_and(|place| place.last)).cloned());
         let candidates_total = u64::try_from(candidates.len()).expect("the number of candidates fits");
         candidates.truncate(CANDIDATES_LISTED_MAX);
-        Body::Observed { lock: self.lock.clone(), candidates, candidates_total, around, vetoes: self.vetoes }
+        Body::Observed { lock: self.lock.clone(), candidates, candidates_total, around, blockers: self.blockers }
     }
 
     fn find(&self, only: Option<&Identity>) -> Body {
@@ -276,14 +276,14 @@ impl EtcdStore {
         guard: Option<ClaimGuard>,
     ) -> Result<Body, StoreRefusal> {
         let own = self.candidates.get(me).map(|key| (key.create_revision, key.lease));
-        let is_refused = |guard: ClaimGuard| self.vetoes.held.is_some() || own != Some((guard.place, Some(lease)));
+        let is_refused = |guard: ClaimGuard| self.blockers.held.is_some() || own != Some((guard.place, Some(lease)));
         if self.lock.is_some() || guard.is_some_and(is_refused) {
-            return Ok(Body::Claimed { won: false, lock: self.lock.clone(), vetoes: self.vetoes });
+            return Ok(Body::Claimed { won: false, lock: self.lock.clone(), blockers: self.blockers });
         }
         self.require(lease)?;
         self.increment_revision();
         if let Some(ClaimGuard { ttl, .. }) = guard {
-            self.vetoes.held = Some(HeldKey { lease: Some(lease), create_revision: self.revision, ttl });
+            self.blockers.held = Some(HeldKey { lease: Some(lease), create_revision: self.revision, ttl });
         }
         let lock = LockKey {
             holder: me.clone(),
@@ -293,7 +293,7 @@ impl EtcdStore {
         };
         self.put_lock(lock.clone());
         self.put_candidate(me, lease, record);
-        Ok(Body::Claimed { won: true, lock: Some(lock), vetoes: self.vetoes })
+        Ok(Body::Claimed { won: true, lock: Some(lock), blockers: self.blockers })
     }
 
     pub(super) fn has_lock_of(&self, token: Revision, lease: LeaseId) -> bool {
@@ -301,9 +301,9 @@ impl EtcdStore {
     }
 
     fn hold(&mut self, lease: LeaseId, token: Revision, ttl: Duration) -> Body {
-        if self.vetoes.held.is_none() && self.has_lock_of(token, lease) {
+        if self.blockers.held.is_none() && self.has_lock_of(token, lease) {
             self.increment_revision();
-            self.vetoes.held = Some(HeldKey { lease: Some(lease), create_revision: self.revision, ttl });
+            self.blockers.held = Some(HeldKey { lease: Some(lease), create_revision: self.revision, ttl });
         }
         Body::Holding { is_permitted: true }
     }
@@ -338,7 +338,7 @@ impl EtcdStore {
         if self.lock.as_ref().is_some_and(guarded) {
             self.require(lease)?;
             self.increment_revision();
-            self.vetoes.reset_in = None;
+            self.blockers.reset_in = None;
             let lock =
                 LockKey { holder: me.clone(), lease: Some(lease), create_revision: token, mod_revision: version };
             self.announcement = Some((lock.clone(), successor.cloned()));
@@ -352,7 +352,11 @@ impl EtcdStore {
     }
 
     fn confirm(&self, me: &Identity) -> Body {
-        Body::Confirmed { lock: self.lock.clone(), candidate: self.candidates.get(me).cloned(), vetoes: self.vetoes }
+        Body::Confirmed {
+            lock: self.lock.clone(),
+            candidate: self.candidates.get(me).cloned(),
+            blockers: self.blockers,
+        }
     }
 
     /// etcd checks the lease only in the branch of a transaction that it carries out.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::Operation;
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Event, Memory, NotLeading, Notice, Participation, PublicState, Reason, Recovery, Role,
-    Settings,
+    AppHealth, AppHealthCheck, Event, NotLeading, Notice, Participation, PublicState, Reason, Recovery, Role,
+    SavedState, Settings,
 };
 use bellwether_core::ids::Identity;
 
@@ -185,7 +185,7 @@ fn a_standby_exits_at_once_whatever_its_application_does() {
 
 #[test]
 fn an_observer_names_the_leader_and_leaves_nothing_in_etcd() {
-    let mut scene = CandidateTest::of(Settings { part: Participation::Observer, publishes: true, ..bare() });
+    let mut scene = CandidateTest::of(Settings { part: Participation::Observer, labels_pod: true, ..bare() });
     scene.rival_registers(RIVAL, RIVAL_LEASE);
     scene.rival_claims(RIVAL, RIVAL_LEASE);
     scene.live(T);
@@ -203,12 +203,12 @@ fn an_observer_names_the_leader_and_leaves_nothing_in_etcd() {
 
 #[test]
 fn an_observer_releases_the_lock_of_its_earlier_process_after_the_answers_have_expired() {
-    let mut led = CandidateTest::of(Settings { remembers: true, ..bare() }).leader();
-    let memory: Memory = led.memory.take().expect("a leader remembers its term");
+    let mut led = CandidateTest::of(Settings { saves_state: true, ..bare() }).leader();
+    let saved: SavedState = led.saved.take().expect("a leader remembers its term");
     let not_before = led.now().boot.after(K);
-    let recovery = Recovery::Release { memory, not_before };
+    let recovery = Recovery::Release { saved, not_before };
     let mut scene =
-        led.restarted(NANO, Settings { part: Participation::Observer, remembers: true, recovery, ..bare() });
+        led.restarted(NANO, Settings { part: Participation::Observer, saves_state: true, recovery, ..bare() });
     scene.answer_all();
     scene.live(K - NANO * 2);
     assert!(scene.etcd.lock().is_some());

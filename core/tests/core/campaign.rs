@@ -12,7 +12,7 @@ use crate::scene::{CLAIM_DELAY_MAX, CandidateTest, HANDOVER_HEDGE, K, M, ME, MIL
 const CLAIM_DELAY_MIN: Duration = Duration::from_millis(100);
 
 fn claimed(scene: &CandidateTest, result: ClaimResult) -> usize {
-    scene.told(|notice| *notice == Notice::ClaimAnswered(result))
+    scene.told(|notice| *notice == Notice::ClaimFinished(result))
 }
 
 #[test]

@@ -185,11 +185,11 @@ fn a_lock_key_that_an_operator_has_made_for_a_standby_is_not_used() {
 fn keeps_held_for_its_answers() -> bool {
     let mut scene = CandidateTest::new().leader();
     scene.etcd.delete_lock();
-    let held = scene.etcd.vetoes.held;
+    let held = scene.etcd.blockers.held;
     scene.live(V - NANO);
-    let has_kept = scene.etcd.vetoes.held == held;
+    let has_kept = scene.etcd.blockers.held == held;
     scene.live(NANO);
-    assert_ne!(scene.etcd.vetoes.held, held);
+    assert_ne!(scene.etcd.blockers.held, held);
     has_kept
 }
 
@@ -212,10 +212,10 @@ fn it_does_so_also_when_it_is_told_to_stop() {
     scene.catch_up();
     scene.event(Event::Stop);
     scene.answer_all();
-    assert!(scene.etcd.vetoes.held.is_some());
+    assert!(scene.etcd.blockers.held.is_some());
     scene.settle_answers();
     scene.answer_all();
-    assert!(scene.etcd.vetoes.held.is_none() && scene.has_exited());
+    assert!(scene.etcd.blockers.held.is_none() && scene.has_exited());
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn a_leader_whose_key_was_overwritten_expects_no_deletion_from_its_watch() {
     let mut scene = CandidateTest::new().leader();
     scene.etcd.operate(&OperatorAction::PutLock { holder: Identity::new(RIVAL), lease: None }).unwrap();
     scene.live(T);
-    assert_eq!(scene.etcd.vetoes.held, None);
+    assert_eq!(scene.etcd.blockers.held, None);
     assert_eq!(scene.told(|notice| matches!(notice, Notice::EtcdFailed { .. })), 0);
 }
 
@@ -235,7 +235,7 @@ fn a_late_release_leaves_the_key_of_the_next_term_alone() {
     scene.settle_answers();
     scene.live(K);
     scene.rival_calls(ME, &late);
-    assert_eq!(scene.etcd.vetoes.held.map(|held| held.create_revision), Some(scene.token()));
+    assert_eq!(scene.etcd.blockers.held.map(|held| held.create_revision), Some(scene.token()));
 }
 
 #[test]
@@ -244,14 +244,14 @@ fn a_leader_writes_a_missing_key_held_again_and_releases_it_like_the_first() {
     for _ in 0..2 {
         scene.etcd.operate(&OperatorAction::DeleteHeld).unwrap();
         scene.live(K);
-        assert_eq!(scene.etcd.vetoes.held.map(|held| (held.lease, held.ttl)), Some((Some(scene.my_lease()), T)));
+        assert_eq!(scene.etcd.blockers.held.map(|held| (held.lease, held.ttl)), Some((Some(scene.my_lease()), T)));
     }
     scene.live(K);
     scene.etcd.delete_lock();
     scene.live(V - NANO);
-    assert!(scene.etcd.vetoes.held.is_some());
+    assert!(scene.etcd.blockers.held.is_some());
     scene.live(NANO);
-    assert_eq!(scene.etcd.vetoes.held, None);
+    assert_eq!(scene.etcd.blockers.held, None);
 }
 
 #[test]

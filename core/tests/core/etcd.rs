@@ -6,7 +6,7 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use bellwether_core::election::etcd::{
-    Answer, Body, Call, CallError, CallErrorKind, CandidateKey, Header, Layout, LockKey,
+    Body, Call, CallError, CallErrorKind, CandidateKey, Header, Layout, LockKey, Response,
 };
 use bellwether_core::ids::{ClusterId, EndpointId, Identity, LeaseId, MemberId, RaftTerm, Revision};
 use bellwether_core::model::{Behaviour, CandidateCall, EtcdStore, OperatorAction, StoreRefusal};
@@ -69,12 +69,12 @@ impl EtcdModel {
     }
 
     /// Applies one call of `me`, whose key has its name.
-    pub fn call(&mut self, now: u64, me: &Identity, endpoint: EndpointId, call: &Call) -> Result<Answer, CallError> {
+    pub fn call(&mut self, now: u64, me: &Identity, endpoint: EndpointId, call: &Call) -> Result<Response, CallError> {
         self.answer(now, endpoint, &CandidateCall { identity: me.clone(), queued: None, call: call.clone() })
     }
 
     /// Applies one call. As with the adapter, a grant or a revoke may be repeated.
-    pub fn answer(&mut self, now: u64, endpoint: EndpointId, call: &CandidateCall) -> Result<Answer, CallError> {
+    pub fn answer(&mut self, now: u64, endpoint: EndpointId, call: &CandidateCall) -> Result<Response, CallError> {
         self.expire(now);
         let body = match (self.store.call(call), &call.call) {
             (Ok(body), Call::Grant { lease, ttl }) => {
@@ -88,7 +88,7 @@ impl EtcdModel {
             (Err(StoreRefusal::LeaseNotFound), _) => return Err(error(CallErrorKind::LeaseNotFound)),
             (Err(refusal), _) => panic!("no scenario expects {refusal:?}"),
         };
-        Ok(Answer { header: self.header(endpoint), body })
+        Ok(Response { header: self.header(endpoint), body })
     }
 
     /// Returns the TTL in the answer to a keep-alive: 0 if the lease does not exist.

@@ -307,7 +307,7 @@ fn a_leader_whose_key_is_overwritten_stands_down_at_once() {
         assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::LockOverwritten)]);
         scene.pass(V);
         scene.answer(Operation::DeleteLock);
-        assert_eq!(scene.etcd.vetoes.held, None);
+        assert_eq!(scene.etcd.blockers.held, None);
         assert_eq!(
             scene.etcd.lock().is_none(),
             keeps_the_lease,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{CallErrorKind, Operation};
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Event, LockKind, Memory, Notice, PublicState, Reason, Recovery, Settings,
+    AppHealth, AppHealthCheck, Event, LockKind, Notice, PublicState, Reason, Recovery, SavedState, Settings,
 };
 use bellwether_core::ids::Identity;
 use strum::VariantArray as _;
@@ -18,8 +18,8 @@ use crate::work::{self, G, started, stopped};
 /// After one TTL, a candidate gives up a lease that it cannot use. After another TTL, the lease has expired.
 const GIVEN_UP_BY: Duration = Duration::from_secs(15 + 15 + 1);
 
-fn next_life(nonce: u64, memory: Memory) -> Settings {
-    Settings { recovery: Recovery::Resume(memory), ..life(nonce) }
+fn next_life(nonce: u64, saved: SavedState) -> Settings {
+    Settings { recovery: Recovery::Resume(saved), ..life(nonce) }
 }
 
 /// Lets this time pass. etcd answers everything except requests of these operations, which fail.
@@ -50,10 +50,10 @@ fn live_without(scene: &mut CandidateTest, duration: Duration, refused: &[Operat
 #[test]
 fn a_process_that_cannot_resume_or_confirm_its_term_does_not_hold_the_lock_forever() {
     for refused in [Operation::Resume, Operation::Confirm] {
-        let (scene, memory) = leader();
-        let mut scene = scene.restarted(SOON, next_life(2, memory.clone()));
+        let (scene, saved) = leader();
+        let mut scene = scene.restarted(SOON, next_life(2, saved.clone()));
         live_without(&mut scene, GIVEN_UP_BY, &[refused]);
-        assert!(!scene.etcd.has_lease(lease_of(&memory)), "{refused:?}: the lock is held, but no candidate leads");
+        assert!(!scene.etcd.has_lease(lease_of(&saved)), "{refused:?}: the lock is held, but no candidate leads");
     }
 }
 
@@ -72,25 +72,25 @@ fn a_standby_that_cannot_confirm_a_lock_of_its_own_gives_it_up_within_a_lease() 
 
 #[test]
 fn the_late_resume_of_a_life_that_is_over_changes_nothing_after_the_next_one_has_moved() {
-    let (scene, memory) = leader();
-    let mut second = scene.restarted(SOON, next_life(2, memory.clone()));
+    let (scene, saved) = leader();
+    let mut second = scene.restarted(SOON, next_life(2, saved.clone()));
     second.answer(Operation::Probe);
     // The request is in the queue of a stalled member. Another member would have answered the hedge.
     let late = second.take(Operation::Resume);
-    let mut third = second.restarted(SOON, next_life(3, memory.clone()));
+    let mut third = second.restarted(SOON, next_life(3, saved.clone()));
     third.answer_all();
     assert!(third.leads());
     third.apply(&late);
     third.live(K);
     assert_eq!(third.transitions(), [(PublicState::Leading, Reason::Inherited)]);
-    assert_eq!(third.lead().term, memory.term);
+    assert_eq!(third.lead().term, saved.term);
 }
 
 #[test]
 fn what_is_lost_at_the_instant_it_is_first_led_is_not_remembered() {
-    let (scene, memory) = leader();
+    let (scene, saved) = leader();
     let mut scene = scene
-        .restarted(SOON, Settings { recovery: Recovery::Resume(memory.clone()), lock: LockKind::etcd(2), ..life(2) });
+        .restarted(SOON, Settings { recovery: Recovery::Resume(saved.clone()), lock: LockKind::etcd(2), ..life(2) });
     // One endpoint answers everything. The other one does not answer until its probe has timed out.
     let (first, second) = (scene.take(Operation::Probe), scene.take(Operation::Probe));
     scene.deliver(&first);
@@ -116,19 +116,19 @@ fn what_is_lost_at_the_instant_it_is_first_led_is_not_remembered() {
     scene.freeze(R);
     scene.catch_up();
     assert_eq!(scene.transitions().last(), Some(&(PublicState::Standby, Reason::LockDeleted)));
-    assert_eq!(scene.memory, None);
+    assert_eq!(scene.saved, None);
 }
 
 #[test]
 fn a_replaced_process_releases_nothing_that_its_successor_holds() {
-    let (mut scene, memory) = leader();
+    let (mut scene, saved) = leader();
     scene.until_next_keep_alive();
     scene.answer(Operation::KeepAlive);
     scene.event(Event::Resign { cooldown: K });
     scene.settle_answers();
     // The delete fails for now. Meanwhile another process takes over the lease.
     scene.fail(Operation::DeleteLock, CallErrorKind::Unavailable);
-    another_process_resumes(&mut scene, &memory);
+    another_process_resumes(&mut scene, &saved);
     scene.answer(Operation::Confirm);
     assert_eq!(scene.told(|notice| matches!(notice, Notice::Superseded)), 1);
     scene.live(K);

@@ -89,7 +89,7 @@ fn all_keys_move_together_and_only_a_renewal_of_the_new_lease_extends_the_right(
     scene.answer_all();
     assert_eq!(scene.remaining(), T - M);
     let new = Some(scene.my_lease());
-    assert_eq!([scene.my_lock().unwrap().lease, scene.etcd.vetoes.held.unwrap().lease], [new; 2]);
+    assert_eq!([scene.my_lock().unwrap().lease, scene.etcd.blockers.held.unwrap().lease], [new; 2]);
     assert!(!scene.etcd.has_lease(old));
     assert_eq!(scene.transitions(), []);
     assert_eq!(scene.told(|notice| *notice == Notice::LeaseMoved { has_lock: true }), 1);
@@ -170,7 +170,7 @@ fn a_release_during_a_move_frees_the_lock_whichever_lease_has_it() {
         }
         scene.live(REVOKE_DELAY);
         assert!(scene.has_exited() && scene.etcd.lock().is_none(), "answered: {is_answered}");
-        assert_eq!(scene.etcd.vetoes.held, None);
+        assert_eq!(scene.etcd.blockers.held, None);
     }
 }
 
@@ -234,7 +234,7 @@ fn a_former_etcd_leader_that_does_not_know_the_new_lease_ends_no_term() {
     scene.deliver(&transaction);
     let Pending::KeepAlive { stream, endpoint, .. } = scene.take(Operation::KeepAlive) else { unreachable!() };
     let header = Header { raft_term: RaftTerm(scene.etcd.raft_term - 1), ..scene.etcd.header(endpoint) };
-    scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds: 0 });
+    scene.event(EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds: 0 });
     scene.live(T);
     assert!(scene.leads());
     assert_eq!(scene.transitions(), []);
@@ -242,10 +242,10 @@ fn a_former_etcd_leader_that_does_not_know_the_new_lease_ends_no_term() {
 
 #[test]
 fn the_new_lease_is_no_shorter_than_an_inherited_one() {
-    let (scene, memory) = crate::recovery::leader();
+    let (scene, saved) = crate::recovery::leader();
     let timings = Timings::new(TimingsRequest { lease_ttl: Some(T / 3), ..TimingsRequest::default() }).unwrap();
-    let scene = scene.restarted(SOON, Settings { timings, recovery: Recovery::Resume(memory), ..life(2) }).leader();
-    assert_eq!((scene.etcd.leases[&scene.my_lease()], scene.etcd.vetoes.held.unwrap().ttl), (T, T));
+    let scene = scene.restarted(SOON, Settings { timings, recovery: Recovery::Resume(saved), ..life(2) }).leader();
+    assert_eq!((scene.etcd.leases[&scene.my_lease()], scene.etcd.blockers.held.unwrap().ttl), (T, T));
 }
 
 #[test]

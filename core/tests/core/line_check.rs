@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::Notice;
-use bellwether_core::election::etcd::{Answer, Body, CallErrorKind, EtcdEvent, FRONT_SIZE, Operation, WatchTarget};
+use bellwether_core::election::etcd::{Body, CallErrorKind, EtcdEvent, FRONT_SIZE, Operation, Response, WatchTarget};
 use bellwether_core::ids::Identity;
 
 use crate::scene::{CLAIM_DELAY_MAX, CandidateTest, HANDOVER_HEDGE, ME, NANO, T, candidate_lease, candidate_name};
@@ -17,7 +17,8 @@ fn reads_the_line(scene: &mut CandidateTest) -> bool {
     scene.pass(NANO);
     let read = scene.take(Operation::Observe);
     let answer = scene.apply(&read);
-    let has_read = matches!(answer, EtcdEvent::Answered { result: Ok(Answer { body: Body::Observed { .. }, .. }), .. });
+    let has_read =
+        matches!(answer, EtcdEvent::Responded { result: Ok(Response { body: Body::Observed { .. }, .. }), .. });
     scene.event(answer);
     has_read
 }
@@ -114,7 +115,7 @@ fn a_leader_reads_the_line_at_once_after_a_late_answer_without_it() {
 #[test]
 fn a_read_without_the_line_shows_a_veto() {
     let mut scene = CandidateTest::new().behind(OTHERS);
-    scene.etcd.vetoes.other_layout = true;
+    scene.etcd.blockers.other_layout = true;
     assert!(!reads_the_line(&mut scene));
     assert_eq!(scene.told(|notice| *notice == Notice::OtherLayout), 1);
 }

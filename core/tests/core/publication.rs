@@ -164,7 +164,7 @@ fn what_was_published_earlier_and_is_seen_late_lets_nothing_go() {
     let leading = scene.publications().last().expect("it published that it leads").id;
     scene.event(Event::Stop);
     scene.settle_answers();
-    scene.event(Event::Published { id: leading });
+    scene.event(Event::LabelSet { id: leading });
     assert!(!scene.is_releasing(), "this confirms the earlier role, not that it was taken back");
 }
 

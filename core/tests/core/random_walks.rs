@@ -61,7 +61,7 @@ fn settings(works: bool, nonce: u64, recovery: Recovery) -> Settings {
     let timings =
         Timings::new(TimingsRequest { stop_time, ..TimingsRequest::default() }).expect("the timings are valid");
     let bare = Settings::bare(Identity::new(ME), timings, LockKind::etcd(2), nonce);
-    Settings { works, remembers: true, nonce: Nonce(nonce), application: AppHealthCheck::Checked, recovery, ..bare }
+    Settings { works, saves_state: true, nonce: Nonce(nonce), application: AppHealthCheck::Checked, recovery, ..bare }
 }
 
 impl Walk {
@@ -262,19 +262,19 @@ impl Walk {
             self.scene.told(|notice| matches!(notice, Notice::Transition { reason: Reason::Inherited, .. }));
         self.lives += 1;
         let after = Duration::from_millis([1, 50, 300, 2000, 8000, 20_000][self.index_below(6)]);
-        let memory = self.scene.memory.clone();
+        let saved = self.scene.saved.clone();
         let now = self.scene.now().boot.after(after);
-        let recovery = match memory.clone() {
-            Some(memory) if self.dice.below(4) == 0 => {
-                Recovery::Release { not_before: now.after(memory.validity), memory }
+        let recovery = match saved.clone() {
+            Some(saved) if self.dice.below(4) == 0 => {
+                Recovery::Release { not_before: now.after(saved.validity), saved }
             }
-            Some(memory) => Recovery::Resume(memory),
+            Some(saved) => Recovery::Resume(saved),
             None => Recovery::Nothing,
         };
         let scene = std::mem::replace(&mut self.scene, CandidateTest::new());
         let nonce = scene.now().boot.nanos() + self.lives;
         self.scene = scene.restarted(after, settings(self.works, nonce, recovery));
-        self.scene.memory = memory;
+        self.scene.saved = saved;
         self.promised.work = None;
         self.look();
         if self.dice.below(4) > 0 {
@@ -340,7 +340,7 @@ impl Walk {
         if self.wild {
             self.scene.etcd.delete_lock();
             // A barred candidate can lead only after a restart, and without its mark.
-            self.scene.etcd.vetoes.reset_in = None;
+            self.scene.etcd.blockers.reset_in = None;
             self.die();
         }
         self.scene.etcd.revoke(RIVAL_LEASE);

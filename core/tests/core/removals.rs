@@ -80,10 +80,10 @@ fn a_leader_whose_lease_was_revoked_leads_a_new_term_although_its_old_answers_ar
 
 #[test]
 fn a_process_that_is_stopped_while_it_fails_to_resume_waits_without_spinning() {
-    let (mut scene, memory) = recovery::leader();
-    let lease = lease_of(&memory);
+    let (mut scene, saved) = recovery::leader();
+    let lease = lease_of(&saved);
     scene.etcd.delete_lock();
-    let mut scene = scene.restarted(SOON, Settings { recovery: Recovery::Resume(memory), ..life(2) }).after_probes();
+    let mut scene = scene.restarted(SOON, Settings { recovery: Recovery::Resume(saved), ..life(2) }).after_probes();
     scene.event(Event::Stop);
     scene.live(V * 2);
     assert!(scene.next_deadline().is_none_or(|at| at > scene.now().boot));

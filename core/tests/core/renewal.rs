@@ -80,7 +80,7 @@ fn the_lifetime_in_the_answer_counts_but_until_never_moves_back() {
         let stream = scene.until_next_keep_alive();
         scene.take(Operation::KeepAlive);
         let header = scene.etcd.header(EndpointId(0));
-        scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds });
+        scene.event(EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds });
         scene.answer(Operation::Confirm);
         assert_eq!(scene.remaining(), lifetime - M);
     }
@@ -143,7 +143,7 @@ fn an_answer_without_a_lifetime_stands_the_leader_down_at_once() {
         let stream = scene.until_next_keep_alive();
         scene.take(Operation::KeepAlive);
         let header = scene.etcd.header(EndpointId(0));
-        scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds });
+        scene.event(EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds });
         assert!(!scene.leads());
         assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::LeaseLost)]);
         assert_eq!(failed(&scene, RenewalFailure::LeaseGone), 1);
@@ -165,7 +165,7 @@ fn a_server_that_does_not_know_a_new_lease_is_left_and_its_stream_closed() {
         unreachable!("a keep-alive")
     };
     let header = scene.etcd.header(endpoint);
-    scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds: 0 });
+    scene.event(EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds: 0 });
     assert!(scene.is_closed(stream), "the candidate must close the stream, because the server does not");
     scene.answer(Operation::Grant);
     let Pending::KeepAlive { endpoint: next, lease: another, .. } = scene.take(Operation::KeepAlive) else {
@@ -359,15 +359,15 @@ fn answers_of_strangers_and_of_closed_streams_are_ignored() {
     let before = scene.lead().until;
     let header = scene.etcd.header(EndpointId(0));
     for stream in [0, 1, 77, u64::MAX].map(bellwether_core::ids::StreamId) {
-        scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds: 0 });
+        scene.event(EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds: 0 });
         scene.event(EtcdEvent::StreamEnded {
             stream: bellwether_core::ids::StreamId(99),
             error: error(CallErrorKind::Tls),
         });
     }
     for id in [0, 1, 77, u64::MAX].map(bellwether_core::ids::OpId) {
-        scene.event(EtcdEvent::Answered { id, result: Err(error(CallErrorKind::LeaseNotFound)) });
-        scene.event(Event::AnswersSettled { id });
+        scene.event(EtcdEvent::Responded { id, result: Err(error(CallErrorKind::LeaseNotFound)) });
+        scene.event(Event::ResponsesExpired { id });
     }
     assert!(scene.leads());
     assert_eq!(scene.lead().until, before);
@@ -381,7 +381,7 @@ fn a_leader_without_etcd_runs_out_without_a_hot_loop_however_long_its_lease() {
     let stream = scene.until_next_keep_alive();
     scene.take(Operation::KeepAlive);
     let header = scene.etcd.header(EndpointId(0));
-    scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds: 15 });
+    scene.event(EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds: 15 });
     scene.answer(Operation::Confirm);
     scene.pass(Duration::from_secs(14));
     assert!(scene.leads());

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::etcd::{Answer, Body, CallErrorKind, EtcdEvent, Operation, WatchTarget, WatchedChange};
+use bellwether_core::election::etcd::{
+    Body, CallErrorKind, EtcdEvent, Operation, Response, WatchTarget, WatchedChange,
+};
 use bellwether_core::election::{Event, NotLeading, Notice, PublicState, Reason};
 use bellwether_core::ids::{EndpointId, LeaseId, OpId};
 
@@ -15,7 +17,7 @@ fn a_store_whose_revision_went_back_bars_a_leader_until_it_is_restarted() {
     let before = scene.now().boot;
     scene.until_next_keep_alive();
     // The lease may have been restored from a backup. Then the keep-alive is answered as usual.
-    let lease = EtcdEvent::KeepAliveAnswered {
+    let lease = EtcdEvent::KeepAliveResponded {
         stream: scene.until_next_keep_alive(),
         header: scene.etcd.header(EndpointId(0)),
         ttl_seconds: 15,
@@ -72,7 +74,7 @@ fn who_is_barred_observes_at_its_pace_whatever_it_still_hears_of_before() {
     let mut scene = CandidateTest::new().leader();
     (0..50).for_each(|_| scene.etcd.write_other_key());
     let header = scene.etcd.header(EndpointId(0));
-    let late = EtcdEvent::Answered { id: OpId(u64::MAX), result: Ok(Answer { header, body: Body::Gone }) };
+    let late = EtcdEvent::Responded { id: OpId(u64::MAX), result: Ok(Response { header, body: Body::Gone }) };
     scene.event(Event::Resign { cooldown: Duration::from_secs(1) });
     scene.etcd.wipe();
     scene.end_watch(&WatchTarget::Lock, CallErrorKind::Unavailable);

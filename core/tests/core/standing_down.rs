@@ -379,7 +379,7 @@ fn the_settling_of_an_earlier_request_is_not_taken_for_the_present_one() {
     let mut scene = resigned();
     let stale = scene.settling()[0];
     scene.event(Event::Stop);
-    scene.event(Event::AnswersSettled { id: stale });
+    scene.event(Event::ResponsesExpired { id: stale });
     assert!(!scene.is_releasing());
 }
 

@@ -11,7 +11,7 @@ use crate::work::{G, settings};
 enum TurnPart {
     Lock,
     Work,
-    Memory,
+    SavedState,
     Label,
 }
 
@@ -23,15 +23,15 @@ fn part(effect: &Effect) -> Option<TurnPart> {
         Effect::StartWork { .. } | Effect::ExtendWork { .. } | Effect::DrainWork { .. } | Effect::StopWork { .. } => {
             Some(TurnPart::Work)
         }
-        Effect::Remember(_) => Some(TurnPart::Memory),
-        Effect::Publish(_) => Some(TurnPart::Label),
+        Effect::SaveState(_) => Some(TurnPart::SavedState),
+        Effect::SetLabel(_) => Some(TurnPart::Label),
         _ => None,
     }
 }
 
 /// A leader that runs a command and has a state folder.
 fn leader() -> CandidateTest {
-    CandidateTest::of(Settings { remembers: true, publishes: true, ..settings() }).leader()
+    CandidateTest::of(Settings { saves_state: true, labels_pod: true, ..settings() }).leader()
 }
 
 /// The effects of the last turn that has a wanted effect.
@@ -44,7 +44,7 @@ fn the_lock_is_served_before_the_work_the_memory_and_the_label() {
     let mut scene = leader();
     let won = turn_with(&scene, |effect| matches!(effect, Effect::StartWork { .. }));
     let parts: Vec<TurnPart> = won.iter().filter_map(part).collect();
-    assert_eq!(parts, [TurnPart::Lock, TurnPart::Work, TurnPart::Memory, TurnPart::Label]);
+    assert_eq!(parts, [TurnPart::Lock, TurnPart::Work, TurnPart::SavedState, TurnPart::Label]);
 
     scene.until_next_keep_alive();
     scene.event(Event::Resign { cooldown: MILLI });
@@ -65,6 +65,6 @@ fn the_term_is_forgotten_before_the_release_is_sent() {
     scene.settle_answers();
     let is_release = |effect: &Effect| matches!(effect, Effect::Etcd(EtcdEffect::Request(request)) if matches!(request.call, Call::DeleteLock { .. } | Call::Revoke { .. }));
     let turn = turn_with(&scene, is_release);
-    let forget = turn.iter().position(|effect| *effect == Effect::Forget);
+    let forget = turn.iter().position(|effect| *effect == Effect::DeleteState);
     assert!(forget.is_some_and(|forget| forget < turn.iter().position(is_release).unwrap_or_default()), "{turn:?}");
 }

@@ -104,7 +104,7 @@ async fn send(adapter: &mut dyn LockAdapter, limit: Duration, request: Effect) -
 async fn response(adapter: &mut dyn LockAdapter) -> Result<Option<RecordAnswer>, String> {
     loop {
         match adapter.next_report().await.map_err(|error| error.to_string())? {
-            LockReport::Event(Event::Etcd(EtcdEvent::Answered { result, .. })) => {
+            LockReport::Event(Event::Etcd(EtcdEvent::Responded { result, .. })) => {
                 return result.map(|_| None).map_err(|error| error.message);
             }
             LockReport::Event(Event::Record(RecordEvent::Answered { result, .. })) => {

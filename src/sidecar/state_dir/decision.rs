@@ -5,7 +5,7 @@ use std::time::Duration;
 use thiserror::Error;
 
 use super::record::{Damage, SavedTerm, StateOrigin};
-use crate::election::{Held, Memory, Participation};
+use crate::election::{Held, Participation, SavedState};
 use crate::input::HumanDuration;
 use crate::time::Instant;
 use crate::timings::LEASE_TTL_DEFAULT;
@@ -48,7 +48,7 @@ pub enum ReleaseReason {
     /// Either of two leases may have the lock.
     #[error("it ended while it moved its keys to a new lease")]
     Move,
-    /// See [`Memory::is_for_release`].
+    /// See [`SavedState::is_for_release`].
     #[error("it ended before the store had confirmed its claim or its release")]
     Unconfirmed,
     /// A lease begins again when etcd restarts, and for each new reader of a record. With a deputy that costs minutes.
@@ -118,40 +118,40 @@ impl CurrentProcess {
     /// The order of the checks matters. Foreign and damaged states come first, because nothing else in them can be
     /// trusted.
     pub fn judge(&self, saved: &SavedTerm) -> ResumeDecision {
-        let memory = &saved.memory;
+        let state = &saved.state;
         if let Some(difference) = self.origin.difference(&saved.origin) {
             return ResumeDecision::Ignore(IgnoreReason::Foreign(difference));
         }
-        if memory.sent > self.began || saved.began > self.began {
+        if state.sent > self.began || saved.began > self.began {
             return ResumeDecision::Ignore(IgnoreReason::Damaged(Damage::InFuture));
         }
-        let age = self.began.since(memory.sent);
+        let age = self.began.since(state.sent);
         // After the lease was raised in PostgreSQL, a leader counts with the old one, but the row is held for the new one.
-        if age >= memory.ttl.max(self.lease_ttl) {
+        if age >= state.ttl.max(self.lease_ttl) {
             return if self.wants_deputy {
                 ResumeDecision::Release(ReleaseReason::Stale)
             } else {
-                ResumeDecision::Ignore(IgnoreReason::Stale { age, ttl: memory.ttl })
+                ResumeDecision::Ignore(IgnoreReason::Stale { age, ttl: state.ttl })
             };
         }
         match self.part {
             Participation::Observer => return ResumeDecision::Release(ReleaseReason::NeverLeads),
             Participation::Candidate => {}
         }
-        if memory.is_of_move() {
+        if state.is_of_move() {
             return ResumeDecision::Release(ReleaseReason::Move);
         }
-        if memory.is_for_release {
+        if state.is_for_release {
             return ResumeDecision::Release(ReleaseReason::Unconfirmed);
         }
         // etcd raises a short lease to its own minimum, so that one says nothing about the flag.
-        let was_lowered = memory.ttl > self.lease_ttl.max(LEASE_TTL_DEFAULT);
-        if memory.ttl < self.lease_ttl || (was_lowered && matches!(memory.held, Held::EtcdLease { .. })) {
-            return ResumeDecision::Release(ReleaseReason::OtherTtl { recorded: memory.ttl, wanted: self.lease_ttl });
+        let was_lowered = state.ttl > self.lease_ttl.max(LEASE_TTL_DEFAULT);
+        if state.ttl < self.lease_ttl || (was_lowered && matches!(state.held, Held::EtcdLease { .. })) {
+            return ResumeDecision::Release(ReleaseReason::OtherTtl { recorded: state.ttl, wanted: self.lease_ttl });
         }
         // If the earlier process renewed nothing, `sent` is before `began`, and the difference counts as zero.
-        if memory.sent.since(saved.began) < memory.ttl {
-            return ResumeDecision::Release(ReleaseReason::CrashLoop(memory.ttl));
+        if state.sent.since(saved.began) < state.ttl {
+            return ResumeDecision::Release(ReleaseReason::CrashLoop(state.ttl));
         }
         ResumeDecision::Resume
     }
@@ -163,7 +163,7 @@ impl CurrentProcess {
             origin: self.origin.clone(),
             began: self.began,
             // Answers of the earlier process may still be valid, and for longer than those of this process.
-            memory: Memory { validity: self.answer_validity.max(saved.memory.validity), ..saved.memory.clone() },
+            state: SavedState { validity: self.answer_validity.max(saved.state.validity), ..saved.state.clone() },
         }
     }
 }

@@ -39,7 +39,7 @@ use tracing::{info, warn};
 use super::Config;
 use crate::clock;
 use crate::driver::ElectionConfig;
-use crate::election::{Memory, Participation, Recovery};
+use crate::election::{Participation, Recovery, SavedState};
 use crate::ids::Term;
 use crate::input::HumanDuration;
 use crate::protections::Protection;
@@ -240,31 +240,31 @@ impl StateDir {
             ResumeDecision::Ignore(reason) => self.ignore(&reason),
             ResumeDecision::Resume => {
                 self.take_over(&saved);
-                Recovery::Resume(saved.memory)
+                Recovery::Resume(saved.state)
             }
             ResumeDecision::Release(why) => {
                 self.take_over(&saved);
                 info!(
                     state_dir = %self.folder.path().display(),
-                    term = saved.memory.term.token.0,
-                    epoch = saved.memory.term.epoch.0,
+                    term = saved.state.term.token.0,
+                    epoch = saved.state.term.epoch.0,
                     "releasing the lock of an earlier process: {why}"
                 );
-                let not_before = self.process.began.after(saved.memory.validity);
-                Recovery::Release { memory: saved.memory, not_before }
+                let not_before = self.process.began.after(saved.state.validity);
+                Recovery::Release { saved: saved.state, not_before }
             }
         }
     }
 
     /// Saves this state for the next process. Returns at once.
-    pub fn remember(&self, mut memory: Memory) {
+    pub fn save(&self, mut state: SavedState) {
         if let Some((term, validity)) = self.inherited
-            && term == memory.term
+            && term == state.term
         {
-            memory.validity = memory.validity.max(validity);
+            state.validity = state.validity.max(validity);
         }
         let CurrentProcess { origin, began, .. } = &self.process;
-        self.writer.write(SavedTerm { origin: origin.clone(), began: *began, memory });
+        self.writer.write(SavedTerm { origin: origin.clone(), began: *began, state });
     }
 
     /// Removes the saved state, and returns when the file is gone. Only then may the request that releases the lock be
@@ -310,7 +310,7 @@ impl StateDir {
     /// only until its lease expires.
     fn take_over(&mut self, saved: &SavedTerm) {
         let saved = self.process.taken_over(saved);
-        self.inherited = Some((saved.memory.term, saved.memory.validity));
+        self.inherited = Some((saved.state.term, saved.state.validity));
         WriteErrorLog::default().take(&self.folder, self.folder.write(STATE_FILE, &saved.to_bytes()));
     }
 }

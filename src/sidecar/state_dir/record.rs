@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::folder::FileId;
-use crate::election::{Held, Holder, Memory};
+use crate::election::{Held, Holder, SavedState};
 use crate::ids::{ClusterId, Epoch, LeaseId, Revision, Term, Uid};
 use crate::time::{Instant, WallTime};
 use crate::timings::LEASE_TTL_MAX;
@@ -46,7 +46,7 @@ pub struct SavedTerm {
     /// When the process that wrote it began.
     pub began: Instant,
     /// The lease and the term.
-    pub memory: Memory,
+    pub state: SavedState,
 }
 
 /// The file. Times are nanoseconds on the boot clock.
@@ -101,8 +101,8 @@ struct Versioned {
 impl SavedTerm {
     /// Turns the state into the content of a file.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let Self { origin, began, memory } = self;
-        let (version, held) = match &memory.held {
+        let Self { origin, began, state } = self;
+        let (version, held) = match &state.held {
             Held::EtcdLease { cluster, lease, other_lease } => {
                 let other_lease = other_lease.map(|lease| lease.0);
                 (VERSION_OF_ETCD, HeldInFile::Etcd { cluster: cluster.0, lease: lease.0, other_lease })
@@ -125,13 +125,13 @@ impl SavedTerm {
             identity: origin.identity.clone(),
             epoch: origin.epoch,
             // Older versions ignore `for_release`. They release the lock of a process that has only just begun.
-            began_ns: if memory.is_for_release { memory.sent.max(*began) } else { *began }.nanos(),
-            answer_validity_ns: nanos(memory.validity),
+            began_ns: if state.is_for_release { state.sent.max(*began) } else { *began }.nanos(),
+            answer_validity_ns: nanos(state.validity),
             held,
-            lease_ttl_ns: nanos(memory.ttl),
-            term: memory.term.token.0,
-            sent_ns: memory.sent.nanos(),
-            for_release: memory.is_for_release,
+            lease_ttl_ns: nanos(state.ttl),
+            term: state.term.token.0,
+            sent_ns: state.sent.nanos(),
+            for_release: state.is_for_release,
         };
         let mut bytes = serde_json::to_vec(&file).expect("numbers and texts can be written");
         bytes.push(b'\n');
@@ -180,7 +180,7 @@ impl SavedTerm {
         let lock = FileId { device: file.lock_device, inode: file.lock_inode };
         Ok(Self {
             began: Instant::from_nanos(file.began_ns),
-            memory: Memory {
+            state: SavedState {
                 held,
                 ttl,
                 term: Term { epoch: Epoch(file.epoch), token: Revision(file.term) },

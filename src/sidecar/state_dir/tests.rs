@@ -29,10 +29,10 @@ fn settings() -> SidecarSettings {
     }
 }
 
-fn memory(sent: Instant) -> Memory {
+fn saved_state(sent: Instant) -> SavedState {
     let term = Term { epoch: Epoch(2), token: Revision(48) };
     // These numbers are too large for a floating-point number to hold exactly.
-    Memory {
+    SavedState {
         held: Held::EtcdLease { cluster: ClusterId(u64::MAX - 1), lease: LeaseId(i64::MAX - 1), other_lease: None },
         ttl: TTL,
         term,
@@ -56,7 +56,7 @@ async fn left_behind(began_ago: Duration, sent_ago: Duration) -> TempDir {
     let mut dir = open(there.path(), settings()).await;
     let now = clock::now().boot;
     dir.process.began = now.before(began_ago);
-    dir.remember(memory(now.before(sent_ago)));
+    dir.save(saved_state(now.before(sent_ago)));
     dir.finish().await;
     there
 }
@@ -71,7 +71,7 @@ fn state_file(there: &TempDir) -> PathBuf {
 }
 
 fn is_resumed(recovery: &Recovery) -> bool {
-    matches!(recovery, Recovery::Resume(memory) if *memory == self::memory(memory.sent))
+    matches!(recovery, Recovery::Resume(state) if *state == self::saved_state(state.sent))
 }
 
 /// What a process inherits from the folder after this change of its settings.
@@ -99,12 +99,12 @@ async fn the_state_of_a_long_lived_process_is_resumed_exactly() {
 async fn the_state_of_a_move_names_both_leases_and_is_not_resumed() {
     let there = folder();
     let held = Held::EtcdLease { cluster: ClusterId(1), lease: LeaseId(2), other_lease: Some(LeaseId(i64::MAX)) };
-    let memory = Memory { held, ..memory(clock::now().boot) };
+    let state = SavedState { held, ..saved_state(clock::now().boot) };
     let dir = open(there.path(), settings()).await;
-    dir.remember(memory.clone());
+    dir.save(state.clone());
     dir.finish().await;
     assert_eq!(verdict(&there, |_| {}).await, ResumeDecision::Release(ReleaseReason::Move));
-    assert_eq!(inherited_by(&there, |_| {}).await.memory(), Some(&memory));
+    assert_eq!(inherited_by(&there, |_| {}).await.saved_state(), Some(&state));
 }
 
 #[tokio::test]
@@ -112,7 +112,7 @@ async fn a_state_for_a_release_is_not_resumed_even_by_a_version_that_ignores_its
     let there = folder();
     let mut dir = open(there.path(), settings()).await;
     dir.process.began = clock::now().boot.before(TTL * 2);
-    dir.remember(Memory { is_for_release: true, ..memory(clock::now().boot) });
+    dir.save(SavedState { is_for_release: true, ..saved_state(clock::now().boot) });
     dir.finish().await;
     assert_eq!(verdict(&there, |_| {}).await, ResumeDecision::Release(ReleaseReason::Unconfirmed));
     let unmarked = fs::read_to_string(state_file(&there)).expect("it exists").replace("for_release", "unknown");
@@ -186,7 +186,7 @@ async fn a_lease_shorter_than_is_asked_for_now_is_released_and_a_longer_one_is_r
 async fn a_long_lease_in_etcd_is_released_after_the_flag_was_lowered() {
     let (there, recorded) = (folder(), Duration::from_mins(5));
     let dir = open(there.path(), settings()).await;
-    dir.remember(Memory { ttl: recorded, ..memory(clock::now().boot) });
+    dir.save(SavedState { ttl: recorded, ..saved_state(clock::now().boot) });
     dir.finish().await;
     let found = verdict(&there, |_| {}).await;
     assert_eq!(found, ResumeDecision::Release(ReleaseReason::OtherTtl { recorded, wanted: TTL }));
@@ -235,13 +235,13 @@ async fn a_release_waits_for_the_longest_answer_validity() {
     let there = folder();
     let mut dir = open(there.path(), settings()).await;
     dir.process.began = clock::now().boot.before(Duration::from_mins(1));
-    dir.remember(Memory { validity: long, ..memory(clock::now().boot) });
+    dir.save(SavedState { validity: long, ..saved_state(clock::now().boot) });
     dir.finish().await;
     // The answers of the next process are valid for only a second. It dies after its first renewal.
     let mut dir = open(there.path(), settings()).await;
     let recovery = dir.inherit();
-    assert!(matches!(&recovery, Recovery::Resume(memory) if memory.validity == long), "{recovery:?}");
-    dir.remember(memory(clock::now().boot));
+    assert!(matches!(&recovery, Recovery::Resume(state) if state.validity == long), "{recovery:?}");
+    dir.save(saved_state(clock::now().boot));
     dir.finish().await;
     for _life in 0..2 {
         let mut dir = open(there.path(), settings()).await;
@@ -310,7 +310,7 @@ async fn writing_follows_no_link_and_leaves_a_file_for_this_user_alone() {
         symlink(&elsewhere, there.path().join(name)).expect("a link can be created");
     }
     let dir = open(there.path(), settings()).await;
-    dir.remember(memory(clock::now().boot));
+    dir.save(saved_state(clock::now().boot));
     dir.finish().await;
     assert_eq!(fs::read_to_string(&elsewhere).expect("the file exists"), "untouched");
     let about = fs::symlink_metadata(state_file(&there)).expect("the file exists");
@@ -333,12 +333,12 @@ async fn the_newest_state_is_saved() {
     let dir = open(there.path(), settings()).await;
     let first = clock::now().boot.before(Duration::from_secs(5));
     for nanos in 0..1000 {
-        dir.remember(memory(first.after(Duration::from_nanos(nanos))));
+        dir.save(saved_state(first.after(Duration::from_nanos(nanos))));
     }
     dir.finish().await;
     let left =
         SavedTerm::parse(&fs::read(state_file(&there)).expect("the file exists")).expect("the saved term is valid");
-    assert_eq!(left.memory.sent, first.after(Duration::from_nanos(999)));
+    assert_eq!(left.state.sent, first.after(Duration::from_nanos(999)));
 }
 
 /// A folder has the name of the temporary file, so no write can succeed.
@@ -350,11 +350,11 @@ async fn a_write_that_fails_leaves_the_file_as_it_was_and_the_next_one_that_work
     let before = fs::read(state_file(&there)).expect("the file exists");
     let mut dir = open(there.path(), settings()).await;
     assert!(is_resumed(&dir.inherit()), "a term can be resumed although its state cannot be saved");
-    dir.remember(memory(clock::now().boot));
+    dir.save(saved_state(clock::now().boot));
     tokio::time::sleep(Duration::from_millis(20)).await;
     assert_eq!(fs::read(state_file(&there)).expect("the file exists"), before);
     fs::remove_dir(&in_the_way).expect("the folder is empty");
-    dir.remember(memory(clock::now().boot));
+    dir.save(saved_state(clock::now().boot));
     dir.finish().await;
     assert_ne!(fs::read(state_file(&there)).expect("the file exists"), before);
 }

@@ -164,7 +164,7 @@ impl WriteErrorLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::{Held, Memory};
+    use crate::election::{Held, SavedState};
     use crate::ids::{ClusterId, Epoch, LeaseId, Revision, Term};
     use crate::sidecar::state_dir::folder::FileId;
     use crate::sidecar::state_dir::record::StateOrigin;
@@ -185,7 +185,7 @@ mod tests {
                 epoch: 0,
             },
             began: sent,
-            memory: Memory {
+            state: SavedState {
                 held: Held::EtcdLease { cluster: ClusterId(1), lease: LeaseId(1), other_lease: None },
                 ttl,
                 term,

@@ -199,7 +199,7 @@ impl Metrics {
                 self.renewal_duration.observe(took.as_secs_f64());
             }
             Notice::RenewalFailed(failure) => self.renewals.with_label_values(&[failure.as_str()]).inc(),
-            Notice::ClaimAnswered(result) => self.claims.with_label_values(&[result.as_str()]).inc(),
+            Notice::ClaimFinished(result) => self.claims.with_label_values(&[result.as_str()]).inc(),
             Notice::CommandFailed | Notice::HookFailed { .. } => self.count_worker_failure(),
             Notice::TookOver(took) => self.failover.observe(took.as_secs_f64()),
             Notice::TermEnded { how, .. } => self.terms.count_end(*how),

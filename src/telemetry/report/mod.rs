@@ -149,7 +149,7 @@ impl Reporter {
             Notice::LeaderChanged { leader, term } => self.leader_changed(leader.as_ref(), *term),
             Notice::Renewed(took) => self.renewed(*took),
             Notice::RenewalFailed(failure) => renewal_failed(*failure),
-            Notice::ClaimAnswered(result) => claim_answered(*result),
+            Notice::ClaimFinished(result) => claim_answered(*result),
             Notice::TookOver(took) => debug!(took_ms = millis(*took), "claimed the lock after it became free"),
             Notice::TermEnded { leader, how } => terms::ended(leader, *how),
             Notice::LeaderReplaced { former, how, time, .. } => terms::replaced(former, *how, *time),

@@ -24,7 +24,7 @@ pub use self::records::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Recor
 pub use self::survey::{
     ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope, Surveyor,
 };
-use crate::election::etcd::Inquiry;
+use crate::election::etcd::TermEndQuery;
 use crate::election::{Effect, Event};
 use crate::ids::{Identity, Nonce};
 use crate::kubernetes::{ApiFault, ApiOperation};
@@ -67,7 +67,7 @@ pub trait LockAdapter: Send {
     fn carry_out(&mut self, effect: Effect) -> Option<Effect>;
 
     /// Starts an inquiry, which ends with [`Event::Finding`]. Only a lock in etcd makes any.
-    fn inquire(&mut self, _inquiry: Inquiry) {}
+    fn query_term_end(&mut self, _query: TermEndQuery) {}
 
     /// The next thing that happened. Cancel-safe. It fails only with [`StoreError::Bug`].
     fn next_report(&mut self) -> StoreCall<'_, LockReport>;

@@ -154,15 +154,15 @@ async fn try_access(cluster: &Cluster, key: &LockKeyName, request: &CheckRequest
     if let Some(other) = foreign_by_lease(&endpoints, endpoint).await {
         add_two_clusters(endpoint.url(), other.url(), found);
     }
-    if let Body::Observed { vetoes, candidates, .. } = observed.body {
+    if let Body::Observed { blockers, candidates, .. } = observed.body {
         let without_lease = candidates.iter().filter(|it| it.lease.is_none());
         for why in without_lease.filter_map(|it| key.job_in_queue(&key.candidate(&it.identity))) {
             found.fail(Topic::Election, why);
         }
-        if let Some(marked) = vetoes.reset_in.filter(|marked| *marked >= request.epoch) {
+        if let Some(marked) = blockers.reset_in.filter(|marked| *marked >= request.epoch) {
             found.fail(Topic::Election, advice::reset_mark(marked));
         }
-        if vetoes.other_layout {
+        if blockers.other_layout {
             found.fail(Topic::Election, advice::OTHER_LAYOUT);
         }
     }

@@ -7,9 +7,9 @@ use std::time::Duration;
 use etcd_client::{Client, Compare, CompareOp, KeyValue, PutOptions, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use serde::{Deserialize, Serialize};
 
+use super::blockers::VetoKeys;
 use super::error::from_client_error;
-use super::vetoes::VetoKeys;
-use crate::election::etcd::{CallError, CallErrorKind, HeldKey, Layout, Vetoes};
+use crate::election::etcd::{Blockers, CallError, CallErrorKind, HeldKey, Layout};
 use crate::ids::{LeaseId, Revision};
 use crate::input::shell_word;
 use crate::lock_key::LockKeyName;
@@ -111,14 +111,14 @@ impl HeldAccess {
     pub(super) async fn read_with(
         &self,
         client: &mut Client,
-        vetoes: &VetoKeys,
+        blockers: &VetoKeys,
         build: impl Fn(Vec<TxnOp>, Option<HeldOps<'_>>) -> Txn,
-    ) -> Result<(TxnResponse, Vetoes), CallError> {
+    ) -> Result<(TxnResponse, Blockers), CallError> {
         let (mut held, mut is_foreign) = (self.permitted(), self.is_foreign());
         loop {
             let read: Vec<TxnOp> = held.iter().map(|held| TxnOp::get(held.0, None)).collect();
             let txn = |others| build([read.clone(), others].concat(), held.filter(|_| !is_foreign));
-            let (response, vetoes) = match vetoes.read_with(client, txn).await {
+            let (response, blockers) = match blockers.read_with(client, txn).await {
                 Err(error) if error.kind == CallErrorKind::PermissionDenied && held.take().is_some() => continue,
                 result => result?,
             };
@@ -127,7 +127,7 @@ impl HeldAccess {
             self.is_foreign.store(found == Some(None), Ordering::Relaxed);
             // The other program's key may be the only reason why the conditions did not hold.
             if found != Some(None) || response.succeeded() || std::mem::replace(&mut is_foreign, true) {
-                return Ok((response, Vetoes { held: found.flatten(), ..vetoes }));
+                return Ok((response, Blockers { held: found.flatten(), ..blockers }));
             }
         }
     }

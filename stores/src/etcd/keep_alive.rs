@@ -146,7 +146,7 @@ async fn serve(
         let Some(header) = answer.header else { return missing_in_answer("its header") };
         report(
             &channels.reports,
-            EtcdEvent::KeepAliveAnswered { stream: id, header: header.into(), ttl_seconds: answer.ttl },
+            EtcdEvent::KeepAliveResponded { stream: id, header: header.into(), ttl_seconds: answer.ttl },
         )
         .await;
     }

@@ -6,9 +6,9 @@ use etcd_client::{GetOptions, KeyValue, ResponseHeader, SortOrder, SortTarget, T
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::blockers::VetoKeys;
 use super::error::{missing_in_answer, unsupported};
 use super::held::HeldAccess;
-use super::vetoes::VetoKeys;
 use crate::election::Readiness;
 use crate::election::etcd::{
     CallError, CandidateKey, CandidateRecord, Header, Layout, LockKey, Unsupported, WatchTarget,
@@ -31,13 +31,13 @@ pub(super) struct ElectionKeys {
     lock: LockKeyName,
     /// This candidate's identity.
     pub(super) identity: Identity,
-    pub(super) vetoes: VetoKeys,
+    pub(super) blockers: VetoKeys,
     pub(super) held: HeldAccess,
 }
 
 impl ElectionKeys {
     pub(super) fn new(lock: &LockKeyName, me: &Identity) -> Self {
-        Self { lock: lock.clone(), identity: me.clone(), vetoes: VetoKeys::new(lock), held: HeldAccess::new(lock) }
+        Self { lock: lock.clone(), identity: me.clone(), blockers: VetoKeys::new(lock), held: HeldAccess::new(lock) }
     }
 
     /// The lock key. In a queue, no key has this name: see [`Self::read_lock`].

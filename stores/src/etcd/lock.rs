@@ -15,9 +15,11 @@ use super::error::{EtcdError, call_error};
 use super::keep_alive::KeepAliveRequest;
 use super::keys::ElectionKeys;
 use super::task_report::{TaskReport, report};
-use super::{EtcdConfig, calls, credentials, inquiry, keep_alive, watch};
+use super::{EtcdConfig, calls, credentials, keep_alive, term_end_query, watch};
 use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
-use crate::election::etcd::{CallError, CallErrorKind, EtcdEffect, EtcdEvent, Finding, Inquiry, Request, WatchTarget};
+use crate::election::etcd::{
+    CallError, CallErrorKind, EtcdEffect, EtcdEvent, Finding, Request, TermEndQuery, WatchTarget,
+};
 use crate::election::{Effect, Event};
 use crate::ids::{EndpointId, Identity, LeaseId, Revision, StreamId, WatchId};
 use crate::lock_key::LockKeyName;
@@ -45,7 +47,7 @@ pub struct Etcd {
     /// The tasks of this adapter, so that a panic is noticed and no task outlives the adapter.
     tasks: JoinSet<()>,
     /// The core limits their number: it makes one for the current lease, and one for each recent term.
-    inquiries: JoinSet<Finding>,
+    term_end_queries: JoinSet<Finding>,
     requests_in_flight: usize,
     streams: HashMap<StreamId, StreamHandle>,
     watches: HashMap<WatchId, AbortHandle>,
@@ -97,7 +99,7 @@ impl Etcd {
             credentials,
             endpoints,
             tasks,
-            inquiries: JoinSet::new(),
+            term_end_queries: JoinSet::new(),
             requests_in_flight: 0,
             streams: HashMap::new(),
             watches: HashMap::new(),
@@ -120,17 +122,17 @@ impl Etcd {
         }
     }
 
-    /// `EtcdEffect::Request`: makes the call and reports `EtcdEvent::Answered`, once.
+    /// `EtcdEffect::Request`: makes the call and reports `EtcdEvent::Responded`, once.
     pub fn request(&mut self, request: Request) {
         if self.requests_in_flight >= CONCURRENT_MAX {
-            self.ready.push_back(EtcdEvent::Answered { id: request.id, result: Err(too_many("requests")) });
+            self.ready.push_back(EtcdEvent::Responded { id: request.id, result: Err(too_many("requests")) });
             return;
         }
         self.requests_in_flight += 1;
         let (endpoint, keys, reports) = (self.endpoint(request.endpoint), self.keys.clone(), self.reports.clone());
         self.tasks.spawn(async move {
             let result = calls::execute(&endpoint, &keys, &request).await;
-            report(&reports, EtcdEvent::Answered { id: request.id, result }).await;
+            report(&reports, EtcdEvent::Responded { id: request.id, result }).await;
         });
     }
 
@@ -228,7 +230,7 @@ impl Etcd {
             }
             tokio::select! {
                 Some(ended) = self.tasks.join_next() => task_ended(ended)?,
-                Some(found) = self.inquiries.join_next() => return found.map(Event::Finding).map_err(EtcdError::TaskDied),
+                Some(found) = self.term_end_queries.join_next() => return found.map(Event::Finding).map_err(EtcdError::TaskDied),
                 Some(report) = self.inbox.recv() => {
                     if let Some(event) = self.take(report) {
                         return Ok(Event::Etcd(event));
@@ -245,11 +247,11 @@ impl Etcd {
             TaskReport::FilesRead(read) => return self.take_files(read),
         };
         let wanted = match &event {
-            EtcdEvent::Answered { .. } => {
+            EtcdEvent::Responded { .. } => {
                 self.requests_in_flight = self.requests_in_flight.saturating_sub(1);
                 true
             }
-            EtcdEvent::KeepAliveAnswered { stream, .. } => self.streams.contains_key(stream),
+            EtcdEvent::KeepAliveResponded { stream, .. } => self.streams.contains_key(stream),
             EtcdEvent::StreamEnded { stream, .. } => self.streams.remove(stream).is_some(),
             EtcdEvent::WatchCreated { watch, .. } | EtcdEvent::WatchChanged { watch, .. } => {
                 self.watches.contains_key(watch)
@@ -293,9 +295,9 @@ impl LockAdapter for Etcd {
         None
     }
 
-    fn inquire(&mut self, Inquiry { endpoint, subject }: Inquiry) {
+    fn query_term_end(&mut self, TermEndQuery { endpoint, subject }: TermEndQuery) {
         let (endpoint, keys) = (self.endpoint(endpoint), self.keys.clone());
-        self.inquiries.spawn(async move { inquiry::run(&endpoint, &keys, subject).await });
+        self.term_end_queries.spawn(async move { term_end_query::run(&endpoint, &keys, subject).await });
     }
 
     fn next_report(&mut self) -> StoreCall<'_, LockReport> {

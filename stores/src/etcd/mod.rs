@@ -1,6 +1,7 @@
 //! `--lock etcd` and `--lock queue`: the lock and the records are keys in etcd.
 
 pub mod advice;
+mod blockers;
 mod calls;
 mod channel;
 mod check;
@@ -14,7 +15,6 @@ mod credentials;
 mod endpoint;
 mod error;
 mod held;
-mod inquiry;
 mod keep_alive;
 mod keys;
 mod lock;
@@ -29,8 +29,8 @@ mod session;
 mod settings;
 mod survey;
 mod task_report;
+mod term_end_query;
 mod version;
-mod vetoes;
 mod watch;
 
 use std::sync::Arc;

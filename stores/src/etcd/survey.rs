@@ -205,10 +205,10 @@ fn election_of(key: &str) -> Option<(ElectionName, bool)> {
 async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -> Result<ElectionSnapshot, CallError> {
     let mut client = session.client().await?;
     let answer = Box::pin(observe(client.clone(), keys, None)).await?;
-    let Body::Observed { lock, mut candidates, candidates_total, vetoes, .. } = answer.body else {
+    let Body::Observed { lock, mut candidates, candidates_total, blockers, .. } = answer.body else {
         return Err(call_error(CallErrorKind::Other, "the answer is not an observation"));
     };
-    if vetoes.other_layout && keys.layout() == Layout::Queue {
+    if blockers.other_layout && keys.layout() == Layout::Queue {
         let message = format!(
             "--lock: queue cannot be used for {}, which is the key of an election with --lock etcd; to see that one, \
              set --lock etcd. For a queue, choose another --lock-key, or stop all its sidecars first",
@@ -227,13 +227,13 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
     let mut warnings: Vec<_> = candidates.iter().filter_map(as_job).collect();
     let lock = lock.filter(|_| candidates.first().and_then(as_job).is_none());
     let candidates_total = candidates_total.saturating_sub(warnings.len() as u64);
-    if let Some(held) = vetoes.held.filter(|_| lock.is_none()) {
+    if let Some(held) = blockers.held.filter(|_| lock.is_none()) {
         let wait = HumanDuration(held.ttl);
         warnings.push(format!(
             "the lock key was deleted; the standbys wait until its leader has stopped, for {wait} at most"
         ));
     }
-    if vetoes.other_layout {
+    if blockers.other_layout {
         warnings.push("the lock key has the candidates of a queue; to see them, set --lock queue".into());
     }
     let mut holder_key = lock.as_ref().and_then(|lock| candidates.iter().find(|key| key.is_of(lock))).cloned();

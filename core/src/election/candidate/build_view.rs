@@ -101,7 +101,7 @@ impl Candidate {
     fn second_lock(&self) -> Option<NotLeading> {
         let of_store = self.lock.obstacle().filter(NotLeading::forbids_jobs);
         let of_pods = self.leadership.why_ineligible().filter(|why| matches!(why, NotLeading::OtherLock(_)));
-        let is_unchecked = self.leadership.directive().is_lock_check_pending;
+        let is_unchecked = self.leadership.desired_state().is_lock_check_pending;
         of_store.or(of_pods).or(is_unchecked.then_some(NotLeading::Starting))
     }
 

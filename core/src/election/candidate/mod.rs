@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::contract::LockUpdate;
 use super::deputy::{Activity, Heartbeat, Standing};
 use super::effect::Effect;
-use super::etcd::Inquiry;
+use super::etcd::TermEndQuery;
 use super::event::Event;
 use super::heartbeat::HeartbeatEvent;
 use super::leadership::Leadership;
@@ -16,7 +16,7 @@ use super::lock::Lock;
 use super::notice::Notice;
 use super::outbox::Outbox;
 use super::reason::Reason;
-use super::settings::{Memory, Settings};
+use super::settings::{SavedState, Settings};
 use super::view::{PublicState, RecordWait, StoreContact, View};
 use crate::random::Random;
 use crate::time::{ClockReading, Instant};
@@ -39,10 +39,10 @@ impl Candidate {
     #[must_use]
     pub fn new(settings: Settings, now: ClockReading) -> Self {
         let settings = Settings { recovery: settings.recovery.checked(now.boot), ..settings };
-        let out = Outbox::new(Random::from_seed(settings.seed), settings.recovery.memory().cloned());
+        let out = Outbox::new(Random::from_seed(settings.seed), settings.recovery.saved_state().cloned());
         let settings = Arc::new(settings);
         let leadership = Leadership::new(Arc::clone(&settings));
-        let lock = Lock::new(Arc::clone(&settings), leadership.directive(), now, out);
+        let lock = Lock::new(Arc::clone(&settings), leadership.desired_state(), now, out);
         let view = build_view::initial_view(&settings, &lock, now);
         let heartbeat = Heartbeat::new(&settings).map(Box::new);
         let mut candidate = Self { settings, leadership, lock, heartbeat, view };
@@ -56,11 +56,11 @@ impl Candidate {
             return;
         }
         self.note_input(now);
-        self.expire_right(now);
+        self.expire_leadership(now);
         let out = self.lock.out();
         match event {
-            Event::AnswersSettled { id } => self.leadership.on_answers_settled(id),
-            Event::Published { id } => self.leadership.on_published(id),
+            Event::ResponsesExpired { id } => self.leadership.on_responses_expired(id),
+            Event::LabelSet { id } => self.leadership.on_label_set(id),
             Event::Stop => self.on_stop(now),
             Event::Resign { cooldown } => self.leadership.on_resign(now, cooldown, Reason::Resigned, out),
             Event::HandOver { request, to, cooldown } => self.leadership.on_hand_over(now, request, to, cooldown),
@@ -114,8 +114,8 @@ impl Candidate {
 
     /// The next read that would explain how a term in etcd ends. Report its result as [`Event::Finding`]. The election
     /// works the same if this is never called.
-    pub fn poll_inquiry(&mut self, now: ClockReading) -> Option<Inquiry> {
-        self.lock.poll_inquiry(now.boot)
+    pub fn poll_term_end_query(&mut self, now: ClockReading) -> Option<TermEndQuery> {
+        self.lock.poll_term_end_query(now.boot)
     }
 
     /// The public state.
@@ -158,7 +158,7 @@ impl Candidate {
     ///    happens before any request is sent.
     /// 7. The label and the view show the state after this turn.
     fn turn(&mut self, now: ClockReading) {
-        self.expire_right(now);
+        self.expire_leadership(now);
         self.lock.expire(now);
         self.exchange(now);
         self.stop_if_due(now);
@@ -167,16 +167,16 @@ impl Candidate {
         self.lock.advance_release(now);
         self.exchange(now);
         if self.leadership.has_stopped() {
-            self.remember();
+            self.save_state();
         } else {
             self.advance_heartbeat_and_lock(now);
             if self.stop_if_due(now) {
                 return self.turn(now);
             }
             self.leadership.advance_work(now, self.lock.out());
-            self.remember();
+            self.save_state();
             let last_leader = self.view.recent_terms.first().map(|term| &term.leader.identity);
-            self.leadership.publish(now, last_leader, self.lock.out());
+            self.leadership.update_label(now, last_leader, self.lock.out());
         }
         self.update_view(now);
     }
@@ -225,28 +225,28 @@ impl Candidate {
     fn advance_heartbeat(&mut self, now: ClockReading) {
         let standing = self.standing(now);
         let Some(heartbeat) = &mut self.heartbeat else { return };
-        let sight = self.lock.sight();
-        heartbeat.advance(now, standing, sight, self.lock.out());
+        let holder = self.lock.seen_holder();
+        heartbeat.advance(now, standing, holder, self.lock.out());
         self.lock.note_callers(now, |standby| heartbeat.is_called_by(standby));
         self.exchange(now);
     }
 
-    fn remember(&mut self) {
-        if self.settings.remembers {
-            let memory = self.lock.memory().or_else(|| self.memory_for_release());
-            self.lock.out().remember(memory);
+    fn save_state(&mut self) {
+        if self.settings.saves_state {
+            let saved = self.lock.saved_state().or_else(|| self.saved_state_for_release());
+            self.lock.out().save_state(saved);
         }
     }
 
     /// With a deputy, a lock that is left behind stays for minutes. So the state is kept until the lock is known to be gone.
-    fn memory_for_release(&mut self) -> Option<Memory> {
+    fn saved_state_for_release(&mut self) -> Option<SavedState> {
         self.heartbeat.as_ref()?;
-        let last = self.lock.out().remembered()?.clone();
-        self.lock.may_remain(&last).then_some(Memory { is_for_release: true, ..last })
+        let last = self.lock.out().saved_state()?.clone();
+        self.lock.may_remain(&last).then_some(SavedState { is_for_release: true, ..last })
     }
 
-    fn expire_right(&mut self, now: ClockReading) {
-        self.leadership.expire_right(now, self.lock.out());
+    fn expire_leadership(&mut self, now: ClockReading) {
+        self.leadership.expire_leadership(now, self.lock.out());
         self.exchange(now);
     }
 
@@ -262,7 +262,7 @@ impl Candidate {
     fn stop_if_due(&mut self, now: ClockReading) -> bool {
         let standing = self.standing(now);
         let Some(heartbeat) = self.heartbeat.as_mut().filter(|it| it.delays_stop()) else { return false };
-        let is_due = heartbeat.take_due_stop(now, standing, &self.lock.sight(), self.lock.out());
+        let is_due = heartbeat.take_due_stop(now, standing, &self.lock.seen_holder(), self.lock.out());
         if is_due {
             self.stop(now);
         }
@@ -273,7 +273,7 @@ impl Candidate {
         self.leadership.on_stop(now, Reason::Stopped, self.lock.out());
     }
 
-    /// Passes the lock's updates to leadership, and leadership's directive to the lock, until neither has anything new.
+    /// Passes the lock's updates to leadership, and leadership's desired state to the lock, until neither has anything new.
     fn exchange(&mut self, now: ClockReading) {
         loop {
             while let Some(update) = self.lock.poll_update() {
@@ -286,9 +286,9 @@ impl Candidate {
                 }
                 self.leadership.on_update(now, update, self.lock.out());
             }
-            let mut directive = self.leadership.directive();
-            directive.deputy = self.heartbeat.as_ref().map(|heartbeat| heartbeat.directive()).unwrap_or_default();
-            if self.leadership.has_stopped() || !self.lock.set_directive(now, directive) {
+            let mut desired = self.leadership.desired_state();
+            desired.deputy = self.heartbeat.as_ref().map(|heartbeat| heartbeat.desired_state()).unwrap_or_default();
+            if self.leadership.has_stopped() || !self.lock.set_desired_state(now, desired) {
                 return;
             }
         }

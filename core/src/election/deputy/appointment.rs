@@ -114,7 +114,7 @@ impl Appointment {
         self.is_overdue || self.store_loss.in_doubt_since().is_some()
     }
 
-    /// See [`DeputyDirective::tests_store_at`](crate::election::contract::DeputyDirective::tests_store_at).
+    /// See [`DeputyDesiredState::tests_store_at`](crate::election::contract::DeputyDesiredState::tests_store_at).
     pub(super) fn tests_store_at(&self) -> Option<Instant> {
         self.store_loss.in_doubt_since().into_iter().chain(self.store_test_for_ping()).min()
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::pledge::Pledge;
 use super::{Activity, PING_INTERVAL, Standing};
-use crate::election::contract::{SeenLeader, Sight};
+use crate::election::contract::{SeenHolder, SeenLeader};
 use crate::time::Instant;
 use crate::timings::Timings;
 
@@ -66,8 +66,8 @@ impl DelayedStop {
     }
 
     /// Only an answered read ends the promises, because without the store it could not release.
-    pub(super) fn advance(&mut self, now: Instant, me: Standing, pledge: Option<&Pledge>, sight: &Sight) {
-        let Sight::Leader(SeenLeader { read_sent, .. }) = *sight else { return };
+    pub(super) fn advance(&mut self, now: Instant, me: Standing, pledge: Option<&Pledge>, holder: &SeenHolder) {
+        let SeenHolder::Leader(SeenLeader { read_sent, .. }) = *holder else { return };
         let next_read = read_sent.after(READ_INTERVAL);
         if read_sent < self.began || next_read <= self.next_read {
             return;
@@ -95,11 +95,11 @@ impl DelayedStop {
         self.next_read
     }
 
-    pub(super) fn is_due(self, now: Instant, me: Standing, pledge: Option<&Pledge>, sight: &Sight) -> bool {
-        let may_be_named = pledge.is_some_and(|pledge| match sight {
-            Sight::Leader(leader) => pledge.may_be_named(leader, self.began),
-            Sight::Unknown => true,
-            Sight::NoOtherLeader => false,
+    pub(super) fn is_due(self, now: Instant, me: Standing, pledge: Option<&Pledge>, holder: &SeenHolder) -> bool {
+        let may_be_named = pledge.is_some_and(|pledge| match holder {
+            SeenHolder::Leader(leader) => pledge.may_be_named(leader, self.began),
+            SeenHolder::Unknown => true,
+            SeenHolder::NoOtherLeader => false,
         });
         now >= self.gives_up_at || me.activity != Activity::StandingBy || !may_be_named
     }

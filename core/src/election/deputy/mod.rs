@@ -34,7 +34,7 @@ pub use self::appointment::PING_INTERVAL;
 pub use self::callers::CALLERS_MAX;
 use self::leader::LeaderSide;
 use self::standby::StandbySide;
-use super::contract::{DeputyDirective, Sight};
+use super::contract::{DeputyDesiredState, SeenHolder};
 use super::heartbeat::HeartbeatEvent;
 use super::outbox::Outbox;
 use super::settings::Settings;
@@ -126,14 +126,20 @@ impl Heartbeat {
         self.standby.delays_stop()
     }
 
-    pub(super) fn take_due_stop(&mut self, now: ClockReading, me: Standing, sight: &Sight, out: &mut Outbox) -> bool {
-        self.standby.take_due_stop(now.boot, me, sight, out)
+    pub(super) fn take_due_stop(
+        &mut self,
+        now: ClockReading,
+        me: Standing,
+        holder: &SeenHolder,
+        out: &mut Outbox,
+    ) -> bool {
+        self.standby.take_due_stop(now.boot, me, holder, out)
     }
 
     /// Does what is due by the clock, by the state of the candidate, and by what the lock shows.
-    pub(super) fn advance(&mut self, now: ClockReading, me: Standing, sight: Sight, out: &mut Outbox) {
+    pub(super) fn advance(&mut self, now: ClockReading, me: Standing, holder: SeenHolder, out: &mut Outbox) {
         self.leader.advance(now, me, out);
-        self.standby.advance(now.boot, me, sight, out);
+        self.standby.advance(now.boot, me, holder, out);
     }
 
     /// When [`advance`](Self::advance) is due next.
@@ -142,11 +148,11 @@ impl Heartbeat {
     }
 
     /// What the heartbeat wants from the lock.
-    pub(super) fn directive(&self) -> DeputyDirective {
-        DeputyDirective {
+    pub(super) fn desired_state(&self) -> DeputyDesiredState {
+        DeputyDesiredState {
             promised: self.leader.promised(),
             naming: self.leader.naming(),
-            duty: self.standby.duty(),
+            task: self.standby.task(),
             tests_store_at: self.leader.tests_store_at(),
         }
     }

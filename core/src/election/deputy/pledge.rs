@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::election::contract::{Duty, SeenLeader};
+use crate::election::contract::{DeputyTask, SeenLeader};
 use crate::election::heartbeat::Ping;
 use crate::ids::{DeputyId, Revision};
 use crate::protections::Protection;
@@ -60,10 +60,10 @@ impl Pledge {
     }
 
     /// `read_by`: a deputy that stops also reads while its promise lasts.
-    pub(super) fn duty(&self, read_by: Option<Instant>) -> Duty {
+    pub(super) fn task(&self, read_by: Option<Instant>) -> DeputyTask {
         match self.stage {
-            Stage::Promised { until, .. } => Duty::Check { from: read_by.map_or(until, |at| at.min(until)) },
-            Stage::GivenUp => Duty::Release(self.id),
+            Stage::Promised { until, .. } => DeputyTask::Check { from: read_by.map_or(until, |at| at.min(until)) },
+            Stage::GivenUp => DeputyTask::Release(self.id),
         }
     }
 

@@ -11,7 +11,7 @@ use super::delayed_stop::{DelayedStop, StopStage};
 use super::pledge::{Pledge, Verdict};
 use super::{Activity, Standing};
 use crate::backoff::Backoff;
-use crate::election::contract::{Duty, SeenLeader, Sight};
+use crate::election::contract::{DeputyTask, SeenHolder, SeenLeader};
 use crate::election::effect::Effect;
 use crate::election::heartbeat::{Fitness, HeartbeatEffect, NamedDeputy, Offer, Peer, Ping, StandbyMessage};
 use crate::election::notice::Notice;
@@ -141,23 +141,23 @@ impl StandbySide {
         self.stop.is_some()
     }
 
-    pub(super) fn take_due_stop(&mut self, now: Instant, me: Standing, sight: &Sight, out: &mut Outbox) -> bool {
-        self.stop.iter_mut().for_each(|stop| stop.advance(now, me, self.pledge.as_ref(), sight));
+    pub(super) fn take_due_stop(&mut self, now: Instant, me: Standing, holder: &SeenHolder, out: &mut Outbox) -> bool {
+        self.stop.iter_mut().for_each(|stop| stop.advance(now, me, self.pledge.as_ref(), holder));
         if self.stop.is_some_and(|stop| stop.stage() == StopStage::Releasing) {
             self.close(now, out);
         }
-        let due = self.stop.take_if(|stop| stop.is_due(now, me, self.pledge.as_ref(), sight));
+        let due = self.stop.take_if(|stop| stop.is_due(now, me, self.pledge.as_ref(), holder));
         if due.is_some_and(|stop| now >= stop.deadline()) {
             out.report(Notice::DeputyGivesUp);
         }
         due.is_some()
     }
 
-    pub(super) fn advance(&mut self, now: Instant, me: Standing, sight: Sight, out: &mut Outbox) {
+    pub(super) fn advance(&mut self, now: Instant, me: Standing, holder: SeenHolder, out: &mut Outbox) {
         // A leader that has lost its term may still be pinging, and can be the next one's deputy all the same.
         let may_serve = matches!(me.activity, Activity::StandingBy | Activity::Holding);
-        match sight {
-            Sight::Leader(leader) if may_serve => {
+        match holder {
+            SeenHolder::Leader(leader) if may_serve => {
                 self.seen = leader.deputy_view();
                 self.judge_pledge(now, &leader, out);
                 self.close_if_dismissed(now, out);
@@ -169,8 +169,8 @@ impl StandbySide {
                     self.dial(now, me, &leader, out);
                 }
             }
-            Sight::Unknown if may_serve => self.called.iter_mut().for_each(Called::postpone),
-            Sight::Leader(_) | Sight::Unknown | Sight::NoOtherLeader => {
+            SeenHolder::Unknown if may_serve => self.called.iter_mut().for_each(Called::postpone),
+            SeenHolder::Leader(_) | SeenHolder::Unknown | SeenHolder::NoOtherLeader => {
                 self.close(now, out);
                 (self.called, self.pledge, self.seen) = (None, None, None);
             }
@@ -302,9 +302,9 @@ impl StandbySide {
     }
 
     /// The lock wakes the candidate for the reads that this asks for.
-    pub(super) fn duty(&self) -> Duty {
-        let find = || self.called.as_ref()?.doubted_at.map(|from| Duty::Find { from });
-        self.pledge.map(|pledge| pledge.duty(self.stop.map(DelayedStop::next_read))).or_else(find).unwrap_or_default()
+    pub(super) fn task(&self) -> DeputyTask {
+        let find = || self.called.as_ref()?.doubted_at.map(|from| DeputyTask::Find { from });
+        self.pledge.map(|pledge| pledge.task(self.stop.map(DelayedStop::next_read))).or_else(find).unwrap_or_default()
     }
 
     pub(super) fn view(&self) -> Option<DeputyView> {

@@ -11,10 +11,10 @@ use crate::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, Revision, StreamId,
 #[derive(Clone, Debug, PartialEq, Hash)]
 #[expect(clippy::large_enum_variant, reason = "each value is carried out at once, and none is kept")]
 pub enum EtcdEffect {
-    /// Send one request to this endpoint, once. Report its result with `EtcdEvent::Answered`, also if it fails.
+    /// Send one request to this endpoint, once. Report its result with `EtcdEvent::Responded`, also if it fails.
     Request(Request),
     /// Send one keep-alive on this stream. If the stream is not open yet, open it to `endpoint`. Report an answer with
-    /// `EtcdEvent::KeepAliveAnswered`. Report the end of the stream, or a failure to open it, with
+    /// `EtcdEvent::KeepAliveResponded`. Report the end of the stream, or a failure to open it, with
     /// `EtcdEvent::StreamEnded`.
     KeepAlive {
         /// The stream to send on. A stream serves one lease and one endpoint.
@@ -47,7 +47,7 @@ pub enum EtcdEffect {
 /// One unary call to etcd.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub struct Request {
-    /// `EtcdEvent::Answered` contains this id.
+    /// `EtcdEvent::Responded` contains this id.
     pub id: OpId,
     /// The only endpoint this request may go to.
     pub endpoint: EndpointId,
@@ -61,7 +61,7 @@ pub struct Request {
 
 /// The calls. Every read is linearizable. "My candidate key" is `<lock key>/candidates/<identity>`, and the
 /// announcement is `<lock key>/announced`. In a queue, my key is `<lock key>/<lease in hexadecimal>`, and "the lock
-/// key" is the oldest of these keys. `Observe`, `Claim` and `Confirm` also read the [`Vetoes`](super::Vetoes), in the
+/// key" is the oldest of these keys. `Observe`, `Claim` and `Confirm` also read the [`Blockers`](super::Blockers), in the
 /// same transaction.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum Call {

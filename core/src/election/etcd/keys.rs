@@ -172,7 +172,7 @@ impl CandidateRecord {
 
 /// The keys that can forbid a candidate to lead, besides the lock key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Vetoes {
+pub struct Blockers {
     /// Whether the lock key also has candidates of the other [`Layout`](super::Layout), which elect their own leader.
     pub other_layout: bool,
     /// The epoch in the reset mark: a candidate of this epoch has found that the store was wiped or restored.

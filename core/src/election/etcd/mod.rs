@@ -2,17 +2,17 @@
 
 mod calls;
 mod errors;
-mod inquiry;
 mod keys;
 mod replies;
 mod settings;
+mod term_end_query;
 
 pub use calls::{
     CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, ClaimGuard, EtcdEffect, MovedKeys, Operation, Place, Request,
     WatchTarget,
 };
 pub use errors::{CallError, CallErrorKind, Unsupported};
-pub use inquiry::{Deletion, Finding, Inquiry, LeaseTime, REVOKE_WAIT, Subject};
-pub use keys::{CandidateKey, CandidateRecord, HeldKey, LockKey, Vetoes};
-pub use replies::{Alarms, Answer, Body, EtcdEvent, Header, WatchedChange};
+pub use keys::{Blockers, CandidateKey, CandidateRecord, HeldKey, LockKey};
+pub use replies::{Alarms, Body, EtcdEvent, Header, Response, WatchedChange};
 pub use settings::{EtcdKeys, FRONT_SIZE, Layout};
+pub use term_end_query::{Deletion, Finding, LeaseTime, REVOKE_WAIT, Subject, TermEndQuery};

@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use super::errors::CallError;
-use super::keys::{CandidateKey, LockKey, Vetoes};
+use super::keys::{Blockers, CandidateKey, LockKey};
 use crate::ids::{ClusterId, EndpointId, Identity, MemberId, OpId, RaftTerm, Revision, StreamId, WatchId};
 
 /// One event between this process and etcd.
 #[derive(Clone, Debug, PartialEq)]
 pub enum EtcdEvent {
     /// A request ended. Every request ends exactly once.
-    Answered {
+    Responded {
         /// The id that the request had.
         id: OpId,
         /// The answer, or the error.
-        result: Result<Answer, CallError>,
+        result: Result<Response, CallError>,
     },
     /// A keep-alive was answered. Answers have no request id, so the core matches them by their stream.
-    KeepAliveAnswered {
+    KeepAliveResponded {
         /// The stream it came on.
         stream: StreamId,
         /// The header. etcd fills it before it renews the lease, so its raft term is the one before the renewal.
@@ -66,11 +66,11 @@ impl EtcdEvent {
     #[must_use]
     pub const fn header(&self) -> Option<Header> {
         match self {
-            Self::Answered { result: Ok(Answer { header, .. }), .. }
-            | Self::KeepAliveAnswered { header, .. }
+            Self::Responded { result: Ok(Response { header, .. }), .. }
+            | Self::KeepAliveResponded { header, .. }
             | Self::WatchCreated { header, .. }
             | Self::WatchChanged { header, .. } => Some(*header),
-            Self::Answered { result: Err(_), .. }
+            Self::Responded { result: Err(_), .. }
             | Self::StreamEnded { .. }
             | Self::WatchEnded { .. }
             | Self::CredentialsRenewed
@@ -94,7 +94,7 @@ pub struct Header {
 
 /// A response of etcd.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Answer {
+pub struct Response {
     /// Who answered, and at which revision.
     pub header: Header,
     /// Its content, with one variant per [`Call`](super::Call).
@@ -138,14 +138,14 @@ pub enum Body {
         /// place, newest first, then the newest of all, if it was requested.
         around: Vec<CandidateKey>,
         /// What forbids leading.
-        vetoes: Vetoes,
+        blockers: Blockers,
     },
     /// To `Observe`, if the keys of [`Place::unless`](super::Place::unless) exist.
     PlaceKept {
         /// The lock key, if it exists.
         lock: Option<LockKey>,
         /// What forbids leading.
-        vetoes: Vetoes,
+        blockers: Blockers,
     },
     /// To `Register`: my candidate key as it is now. It may have the lease of another process.
     Registered(CandidateKey),
@@ -159,7 +159,7 @@ pub enum Body {
         /// The lock key after the transaction.
         lock: Option<LockKey>,
         /// What forbids leading.
-        vetoes: Vetoes,
+        blockers: Blockers,
     },
     /// To `Move`: the keys as they are now. Their leases show whether they were moved.
     Moved {
@@ -202,7 +202,7 @@ pub enum Body {
         /// My candidate key, if it exists.
         candidate: Option<CandidateKey>,
         /// What forbids leading.
-        vetoes: Vetoes,
+        blockers: Blockers,
     },
     /// To `DeleteLock`, `DeleteHeld`, `Unregister` and `Revoke`: the key or the lease does not exist any more. To
     /// `ReleaseFor`: the term or that version of its leader's key does not.

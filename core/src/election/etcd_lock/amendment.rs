@@ -3,7 +3,7 @@
 //! revision.
 
 use super::EtcdLock;
-use crate::election::contract::Directive;
+use crate::election::contract::DesiredState;
 use crate::election::etcd::{Call, CandidateKey, CandidateRecord, Operation};
 use crate::ids::LeaseId;
 use crate::time::ClockReading;
@@ -24,7 +24,7 @@ impl EtcdLock {
     fn amendment(&self) -> Option<Call> {
         let leads = self.link.leading_term().is_some();
         let key = self.own_key.stored().filter(|_| leads || (self.link.is_standing_by() && !self.is_held()))?;
-        let Directive { readiness, has_worker, .. } = self.link.directive;
+        let DesiredState { readiness, has_worker, .. } = self.link.desired;
         let accepts = key.is_invited() && (leads || (self.wants_to_claim() && !self.waits_for_own_key()));
         let has_changed = key.readiness() != readiness || key.has_worker() != has_worker;
         let outdated = key.record.as_ref().filter(|_| has_changed || accepts)?;

@@ -4,14 +4,14 @@ use super::direct_requests::Direct;
 use super::endpoints::Membership;
 use super::pending_requests::SentRequest;
 use super::{EtcdLock, failure, timeout_error};
-use crate::election::etcd::{Answer, Body, Call, CallError, CallErrorKind, EtcdEvent, Header, Operation};
+use crate::election::etcd::{Body, Call, CallError, CallErrorKind, EtcdEvent, Header, Operation, Response};
 use crate::election::notice::{ClaimResult, Notice};
 use crate::election::reason::Reason;
 use crate::ids::{EndpointId, LeaseId, OpId, Revision};
 use crate::time::ClockReading;
 
 impl EtcdLock {
-    pub(super) fn on_answered(&mut self, now: ClockReading, id: OpId, result: Result<Answer, CallError>) {
+    pub(super) fn on_answered(&mut self, now: ClockReading, id: OpId, result: Result<Response, CallError>) {
         if let Some((purpose, sent)) =
             self.direct.finish(id, result.as_ref().is_err_and(|error| error.kind == CallErrorKind::Timeout))
         {
@@ -36,7 +36,7 @@ impl EtcdLock {
         now: ClockReading,
         purpose: Direct,
         sent: &SentRequest,
-        result: Result<Answer, CallError>,
+        result: Result<Response, CallError>,
     ) {
         match purpose {
             Direct::Probe => self.on_probed(now, sent, result),
@@ -45,7 +45,7 @@ impl EtcdLock {
         }
     }
 
-    fn on_request_answered(&mut self, now: ClockReading, id: OpId, answer: Answer) {
+    fn on_request_answered(&mut self, now: ClockReading, id: OpId, answer: Response) {
         let Some((call, sent)) = self.pending.finish(id) else { return };
         self.contact.denied.take_if(|denied| *denied == call.operation());
         let floor = linearizable_floor(&call, &sent);
@@ -63,17 +63,17 @@ impl EtcdLock {
         }
         match (call, answer.body) {
             (Call::Grant { lease, .. }, Body::Granted { ttl }) => self.on_granted(now, lease, ttl),
-            (Call::Observe { place }, Body::Observed { lock, candidates, candidates_total, around, vetoes }) => {
-                self.on_vetoes_read(now, header.revision, vetoes);
+            (Call::Observe { place }, Body::Observed { lock, candidates, candidates_total, around, blockers }) => {
+                self.on_vetoes_read(now, header.revision, blockers);
                 let asked = place.filter(|place| Some(place.at) == self.place());
                 let around = asked.map(|_| around);
                 self.on_observed(now, header, lock, around, &candidates, candidates_total);
                 self.note_leader_key(sent.at.boot, header.revision, None, &candidates);
-                self.mark_reset(now, sent.endpoint, header.revision, vetoes);
+                self.mark_reset(now, sent.endpoint, header.revision, blockers);
                 self.lead_if_in_front(now, &sent, header);
             }
-            (Call::Observe { .. }, Body::PlaceKept { lock, vetoes }) => {
-                self.on_vetoes_read(now, header.revision, vetoes);
+            (Call::Observe { .. }, Body::PlaceKept { lock, blockers }) => {
+                self.on_vetoes_read(now, header.revision, blockers);
                 self.on_place_kept(now, header, lock);
             }
             (Call::Register { lease, .. }, Body::Registered(key)) => {
@@ -85,12 +85,12 @@ impl EtcdLock {
             (Call::Resume { lease, .. }, Body::Resumed { candidate, lock }) => {
                 self.on_resumed(now, &sent, header, lease, candidate, lock);
             }
-            (Call::Claim { lease, guard, .. }, Body::Claimed { won, lock, vetoes }) => {
-                self.on_vetoes_read(now, header.revision, vetoes);
+            (Call::Claim { lease, guard, .. }, Body::Claimed { won, lock, blockers }) => {
+                self.on_vetoes_read(now, header.revision, blockers);
                 if let Some(lock) = lock {
                     self.on_claimed(now, lease, &sent, header, won, lock);
                 } else {
-                    self.on_claim_refused(now, guard, vetoes.held);
+                    self.on_claim_refused(now, guard, blockers.held);
                 }
             }
             (Call::Move { .. }, Body::Moved { lock, candidate }) => self.on_move_answered(now, header, lock, candidate),
@@ -131,7 +131,7 @@ impl EtcdLock {
         let operation = call.operation();
         self.report(failure(sent.endpoint, operation, error));
         if operation == Operation::Claim {
-            self.report(Notice::ClaimAnswered(ClaimResult::LeaseGone));
+            self.report(Notice::ClaimFinished(ClaimResult::LeaseGone));
         }
         self.on_lease_missing(lease);
     }

@@ -14,7 +14,7 @@ impl EtcdLock {
     /// The token and the lease of the term for which this candidate may write a deputy.
     fn appointing_term(&self) -> Option<(Revision, LeaseId)> {
         let LockStatus::Holding(term) = self.link.status else { return None };
-        let is_released = matches!(self.link.directive.task, LockTask::Release { .. });
+        let is_released = matches!(self.link.desired.task, LockTask::Release { .. });
         let lease = self.held_lease().filter(|_| self.settings.peer().is_some() && !is_released)?;
         Some((term.token, lease.id()))
     }
@@ -38,7 +38,7 @@ impl EtcdLock {
         self.observed_lock.attached_to(lease).filter(|lock| lock.create_revision == token)?;
         let key = self.own_key.stored().filter(|key| key.lease == Some(lease))?;
         let stored = key.record.as_ref().filter(|record| record.nonce == Some(self.settings.nonce))?;
-        let naming = &self.link.directive.deputy.naming;
+        let naming = &self.link.desired.deputy.naming;
         let (peer, deputy) = (self.settings.peer().cloned(), naming.deputy().cloned());
         let record = CandidateRecord { peer, deputy, ..stored.clone() };
         // The watch can show the write before its answer does, and only the answer counts.

@@ -73,7 +73,7 @@ impl EtcdLock {
             && !self.is_kept_out()
             && self.comparison.agreement() == Agreement::Agreed
             && self.may_lead()
-            && !self.link.directive.work_is_running
+            && !self.link.desired.work_is_running
     }
 
     /// When to claim the lock; `None` when this candidate may not.
@@ -89,10 +89,10 @@ impl EtcdLock {
         if self.successor.is(me) {
             return Some(free_since);
         }
-        let free_since = free_since.after(self.link.directive.readiness.job_delay());
+        let free_since = free_since.after(self.link.desired.readiness.job_delay());
         let free_since =
             if self.successor.may_be_other_than(me) { free_since.after(successor_timeout()) } else { free_since };
-        let behind_ready = free_since.after(self.link.directive.readiness.claim_delay());
+        let behind_ready = free_since.after(self.link.desired.readiness.claim_delay());
         let in_turn = match self.line.ahead() {
             // A read does not show all of such a line, so a ready pod may be heir too.
             Ahead::Nobody if self.line.is_longer_than(CANDIDATES_LISTED_MAX) => behind_ready,
@@ -117,7 +117,7 @@ impl EtcdLock {
         lock: LockKey,
     ) {
         let holds = lock.lease == Some(lease) && self.held_lease().is_some_and(|held| held.id() == lease);
-        self.report(Notice::ClaimAnswered(match (won, holds) {
+        self.report(Notice::ClaimFinished(match (won, holds) {
             (true, _) => ClaimResult::Won,
             (false, true) => ClaimResult::HeldAlready,
             (false, false) => ClaimResult::Lost,
@@ -153,7 +153,7 @@ impl EtcdLock {
     /// Whether the right outlasts the next renewal. With a slow etcd, the keep-alive before a claim may be too old for that,
     /// and the work would be stopped as soon as it has started.
     pub(super) fn has_time_to_renew(&self, now: ClockReading) -> bool {
-        let end = self.held_lease().and_then(Lease::right).map(|right| right.end());
+        let end = self.held_lease().and_then(Lease::deadlines).map(|deadlines| deadlines.earliest());
         end.is_some_and(|end| !end.passed(now) && end.remaining(now) > self.response_time.of_two_round_trips())
     }
 
@@ -170,11 +170,11 @@ impl EtcdLock {
         }
         self.pending.give_up(Operation::Claim);
         self.campaign.idle_since = None;
-        let right = self.held_lease().and_then(Lease::right).expect("only a confirmed renewal makes a leader");
+        let deadlines = self.held_lease().and_then(Lease::deadlines).expect("only a confirmed renewal makes a leader");
         if self.settings.peer().is_some() {
             self.change_lease(Lease::on_led_with_deputy);
         }
-        self.link.win(term, right, reason);
+        self.link.win(term, deadlines, reason);
     }
 
     /// The lock key, if this candidate may lead with it: the key has its lease and is as its claim wrote it. During

@@ -3,7 +3,7 @@
 //! leader that is restarted can register at once.
 
 use super::EtcdLock;
-use crate::election::contract::{Duty, SeenLeader, Sight};
+use crate::election::contract::{DeputyTask, SeenHolder, SeenLeader};
 use crate::election::etcd::{Call, CandidateKey, LockKey, Operation};
 use crate::ids::{Identity, Revision};
 use crate::time::{ClockReading, Instant};
@@ -40,14 +40,14 @@ impl EtcdLock {
         !self.line.has_front_without(self.keys.front, &self.settings.identity)
     }
 
-    pub(in crate::election) fn sight(&self) -> Sight {
+    pub(in crate::election) fn seen_holder(&self) -> SeenHolder {
         if !self.observed_lock.is_known() {
-            return Sight::Unknown;
+            return SeenHolder::Unknown;
         }
-        let Some(lock) = self.lock_of_other() else { return Sight::NoOtherLeader };
+        let Some(lock) = self.lock_of_other() else { return SeenHolder::NoOtherLeader };
         let read = self.leader_key();
         let record = read.and_then(|read| read.key.as_ref()?.record.as_ref());
-        Sight::Leader(SeenLeader {
+        SeenHolder::Leader(SeenLeader {
             identity: lock.holder.clone(),
             token: lock.create_revision,
             peer: record.and_then(|record| record.peer.clone()),
@@ -74,15 +74,15 @@ impl EtcdLock {
     /// reads its own key to test the store, because that call soon tries a second endpoint.
     fn leader_read_at(&self) -> Option<Instant> {
         if self.lock_of_other().is_none() {
-            let test = self.link.directive.deputy.tests_store_at.filter(|_| !self.is_barred());
+            let test = self.link.desired.deputy.tests_store_at.filter(|_| !self.is_barred());
             return test.filter(|at| self.last_round_trip() < Some(*at));
         }
         let Some(read) = self.leader_key() else { return self.is_at_front().then_some(Instant::from_nanos(0)) };
-        let from = match self.link.directive.deputy.duty {
-            Duty::None => None,
-            Duty::Find { from } => self.is_at_front().then_some(from),
-            Duty::Check { from } => Some(from),
-            Duty::Release(_) => read.tried.map(|(_, answered)| answered),
+        let from = match self.link.desired.deputy.task {
+            DeputyTask::None => None,
+            DeputyTask::Find { from } => self.is_at_front().then_some(from),
+            DeputyTask::Check { from } => Some(from),
+            DeputyTask::Release(_) => read.tried.map(|(_, answered)| answered),
         };
         from.filter(|from| read.sent < *from)
     }
@@ -92,7 +92,7 @@ impl EtcdLock {
     }
 
     fn release_for_leader(&self) -> Option<Call> {
-        let Duty::Release(id) = self.link.directive.deputy.duty else { return None };
+        let DeputyTask::Release(id) = self.link.desired.deputy.task else { return None };
         let LeaderKey { token, key, tried, .. } = self.leader_key()?;
         let key = key.as_ref().filter(|key| id.is_named_by(key.deputy().map(|deputy| deputy.id)))?;
         let (leader, lease, version) = (key.identity.clone(), key.lease?, key.mod_revision);

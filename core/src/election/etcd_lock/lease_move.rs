@@ -10,7 +10,7 @@
 
 use super::EtcdLock;
 use super::announcement::AnnouncementState;
-use super::lease::{AnsweredKeepAlive, Lease, LeaseUse, MoveStep};
+use super::lease::{KeepAliveResponse, Lease, LeaseUse, MoveStep};
 use super::observed_state::Ahead;
 use crate::election::etcd::{Call, CandidateKey, Header, LockKey, MovedKeys, Operation};
 use crate::election::notice::Notice;
@@ -54,7 +54,7 @@ impl EtcdLock {
     }
 
     /// Whether this keep-alive may extend `until`, once it is confirmed.
-    pub(super) fn counts(&self, keep_alive: AnsweredKeepAlive) -> bool {
+    pub(super) fn counts(&self, keep_alive: KeepAliveResponse) -> bool {
         let is_of_its_time = |lease: &Lease| lease.granted_in() == Some(keep_alive.raft_term) && lease.next().is_none();
         let is_in_time = self.held_lease().is_some_and(is_of_its_time) || ignores_raft_terms();
         is_in_time && self.lease_use() != Some(LeaseUse::Waiting)

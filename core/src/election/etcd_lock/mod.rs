@@ -22,7 +22,6 @@ mod lease_end;
 mod lease_move;
 mod line;
 mod line_check;
-mod memory;
 mod observation;
 mod observed_state;
 mod own_key;
@@ -36,6 +35,7 @@ mod removals;
 mod renewal;
 mod reset;
 mod resume;
+mod saved_state;
 mod standby_lease;
 mod status;
 mod stores;
@@ -48,7 +48,7 @@ mod watches;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::contract::{Directive, LeadershipLink, LockTask, LockUpdate};
+use super::contract::{DesiredState, LeadershipLink, LockTask, LockUpdate};
 use super::etcd::{Alarms, Call, CallError, CallErrorKind, EtcdEvent, EtcdKeys, Operation, WatchedChange};
 use super::notice::Notice;
 use super::outbox::Outbox;
@@ -142,7 +142,7 @@ pub(super) struct EtcdLock {
 }
 
 impl EtcdLock {
-    pub(super) fn new(settings: Arc<Settings>, directive: Directive, now: ClockReading, mut out: Outbox) -> Self {
+    pub(super) fn new(settings: Arc<Settings>, desired: DesiredState, now: ClockReading, mut out: Outbox) -> Self {
         let LockKind::Etcd(keys) = settings.lock else { unreachable!("the settings are of another lock") };
         let endpoints = EndpointPool::new(now.boot, keys.endpoints, &mut out.random);
         let recovering = Recovering::of(settings.recovery.clone());
@@ -151,7 +151,7 @@ impl EtcdLock {
             keys,
             out,
             terms: Box::default(),
-            link: LeadershipLink::new(directive),
+            link: LeadershipLink::new(desired),
             lease: LeaseState::None,
             own_key: OwnKey::default(),
             recovering,
@@ -198,8 +198,8 @@ impl EtcdLock {
             EtcdEvent::WatchChanged { change: WatchedChange::LockPut(_) | WatchedChange::Deleted(_), .. }
         );
         match event {
-            EtcdEvent::Answered { id, result } => self.on_answered(now, id, result),
-            EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds } => {
+            EtcdEvent::Responded { id, result } => self.on_answered(now, id, result),
+            EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds } => {
                 self.on_keep_alive_answered(now, stream, header, ttl_seconds);
             }
             EtcdEvent::StreamEnded { stream, error } => self.on_stream_ended(now, stream, error),
@@ -213,10 +213,10 @@ impl EtcdLock {
     }
 
     /// Stores what leadership wants from now on. Returns whether that has changed.
-    pub(super) fn set_directive(&mut self, now: ClockReading, directive: Directive) -> bool {
-        let task = directive.task;
-        let before = std::mem::replace(&mut self.link.directive, directive);
-        let is_freed = before.deputy.promised.is_some() && self.link.directive.deputy.promised.is_none();
+    pub(super) fn set_desired_state(&mut self, now: ClockReading, desired: DesiredState) -> bool {
+        let task = desired.task;
+        let before = std::mem::replace(&mut self.link.desired, desired);
+        let is_freed = before.deputy.promised.is_some() && self.link.desired.deputy.promised.is_none();
         if let Some(lease) = self.held_lease_mut().filter(|_| is_freed) {
             // The window did not apply while a promise lasted. The next failure opens it again.
             lease.keep_alives.cancel_reconnect_window();
@@ -228,13 +228,13 @@ impl EtcdLock {
                 LockTask::Watch | LockTask::Resume | LockTask::Contend { .. } | LockTask::Lead | LockTask::Keep => {}
             }
         }
-        self.link.directive != before
+        self.link.desired != before
     }
 
     /// The next report for leadership.
     pub(super) fn poll_update(&mut self) -> Option<LockUpdate> {
-        let right = self.held_lease().and_then(Lease::right);
-        self.link.poll(right)
+        let deadlines = self.held_lease().and_then(Lease::deadlines);
+        self.link.poll(deadlines)
     }
 
     /// Gives up everything that has timed out or is vetoed. Runs before anything new is decided.
@@ -247,7 +247,7 @@ impl EtcdLock {
         self.obey_veto(now);
     }
 
-    /// Starts everything that the directive needs and that is not in place yet.
+    /// Starts everything that the desired state needs and that is not in place yet.
     pub(super) fn advance(&mut self, now: ClockReading) {
         self.withdraw_if_ineligible(now);
         self.advance_stores(now);

@@ -7,7 +7,7 @@ use super::observed_state::Ahead;
 use super::queue::drop_second_keys;
 use super::watches::Watched;
 use super::{EtcdLock, failure, timeout_error};
-use crate::election::contract::{Directive, Search};
+use crate::election::contract::{DesiredState, Search};
 use crate::election::effect::Effect;
 use crate::election::etcd::{
     Call, CallError, CandidateKey, EtcdEffect, Header, LockKey, Operation, Place, WatchTarget, WatchedChange,
@@ -72,12 +72,12 @@ impl EtcdLock {
         self.on_candidates_counted();
         self.on_lock_read(now, header, lock);
         self.note_leader_address(candidates);
-        if self.link.directive.search == Search::Passive {
+        if self.link.desired.search == Search::Passive {
             self.report_standbys(candidates);
         }
         // After `on_lock_read`, which forgets the candidate ahead if that one leads now. The read shows the new one.
         if let Some((known, place)) = known.zip(self.place()) {
-            let Directive { readiness, has_worker, .. } = self.link.directive;
+            let DesiredState { readiness, has_worker, .. } = self.link.desired;
             let unlisted = Rank { readiness, revision: self.pod_revision(), has_worker, priority: Priority(0) };
             let ahead = line::ahead(place, unlisted, &known, self.observed_lock.lock(), self.keys.front);
             self.set_ahead(ahead, header.revision);
@@ -204,7 +204,7 @@ impl EtcdLock {
         match self.line.ahead() {
             Ahead::Unknown => None,
             Ahead::Nobody => {
-                let says_readiness = !self.is_queue() && self.link.directive.readiness != Readiness::Unknown;
+                let says_readiness = !self.is_queue() && self.link.desired.readiness != Readiness::Unknown;
                 let can_be_passed = self.pod_revision().is_some() || self.has_room_in_front() || says_readiness;
                 can_be_passed.then_some(WatchTarget::Line)
             }
@@ -284,8 +284,8 @@ impl EtcdLock {
                 let is_other_revision =
                     key.pod_revision().zip(self.pod_revision()).is_some_and(|(new, own)| new != own);
                 let may_be_higher = key.priority() > self.own_key.priority() && self.has_room_in_front();
-                let is_readier = key.readiness().turn() < self.link.directive.readiness.turn();
-                let has_only_worker = key.has_worker() && !self.link.directive.has_worker;
+                let is_readier = key.readiness().turn() < self.link.desired.readiness.turn();
+                let has_only_worker = key.has_worker() && !self.link.desired.has_worker;
                 !(is_later && (is_other_revision || may_be_higher || is_readier || has_only_worker))
             }
             (WatchedChange::CandidatePut(key), Ahead::Candidate { create_revision, .. }) => {

@@ -7,7 +7,7 @@ use super::pending_requests::SentRequest;
 use super::timeouts::Timeouts;
 use super::{EtcdLock, failure, timeout_error};
 use crate::election::effect::Effect;
-use crate::election::etcd::{Answer, Body, Call, CallError, EtcdEffect, Header, Operation, Request};
+use crate::election::etcd::{Body, Call, CallError, EtcdEffect, Header, Operation, Request, Response};
 use crate::election::notice::Notice;
 use crate::ids::EndpointId;
 use crate::time::{ClockReading, Instant};
@@ -43,7 +43,7 @@ impl EtcdLock {
         SentRequest { id, endpoint, at: now, floor: self.endpoints.revision(endpoint), call }
     }
 
-    pub(super) fn on_probed(&mut self, now: ClockReading, sent: &SentRequest, result: Result<Answer, CallError>) {
+    pub(super) fn on_probed(&mut self, now: ClockReading, sent: &SentRequest, result: Result<Response, CallError>) {
         let endpoint = sent.endpoint;
         let answer = match result {
             Ok(answer) => answer,

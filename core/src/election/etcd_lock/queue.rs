@@ -69,13 +69,13 @@ impl EtcdLock {
 
     /// `None` while the queue has a key. A Job's pod first leaves an empty queue to the others.
     pub(super) fn counts_as_empty_from(&self) -> Option<Instant> {
-        self.observed_lock.free_since().map(|since| since.after(self.link.directive.readiness.job_delay()))
+        self.observed_lock.free_since().map(|since| since.after(self.link.desired.readiness.job_delay()))
     }
 
     /// A key in a queue cannot say that its pod is a Job's. So such a pod joins only a queue that has stayed empty, and leaves
     /// it again unless it is in front. Then a leader knows that no Job's pod waits behind it.
     pub(super) fn update_absence(&mut self, now: ClockReading) {
-        let is_waiting_job = self.is_queue() && self.link.directive.readiness.is_of_job() && self.link.is_follower();
+        let is_waiting_job = self.is_queue() && self.link.desired.readiness.is_of_job() && self.link.is_follower();
         self.gives_way =
             is_waiting_job && !self.is_held() && self.counts_as_empty_from().is_none_or(|at| now.boot < at);
         if self.absent_until().is_some_and(|until| now.boot >= until) {
@@ -85,7 +85,7 @@ impl EtcdLock {
 
     /// Whether this candidate must have no key, although it wants to lead.
     pub(super) fn must_stay_out(&self) -> bool {
-        let waits = self.link.directive.work_is_running || self.link.not_before().is_some() || self.gives_way;
+        let waits = self.link.desired.work_is_running || self.link.not_before().is_some() || self.gives_way;
         self.is_queue() && (waits || self.is_kept_out())
     }
 

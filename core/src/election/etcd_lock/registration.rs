@@ -27,7 +27,7 @@ impl EtcdLock {
         if self.own_key.retry_at().is_some_and(|at| now.boot >= at) {
             self.own_key.forget();
         }
-        if self.link.directive.task.is_standing_down() {
+        if self.link.desired.task.is_standing_down() {
             return;
         }
         if let Some(lease) = self.held_lease().map(Lease::id) {
@@ -87,7 +87,7 @@ impl EtcdLock {
 
     /// Whether leadership wants this candidate to lead, or to resume an earlier term.
     pub(in crate::election) const fn may_lead(&self) -> bool {
-        match self.link.directive.task {
+        match self.link.desired.task {
             LockTask::Contend { .. } | LockTask::Lead | LockTask::Regain => true,
             LockTask::Resume => self.is_resuming(),
             LockTask::Watch | LockTask::Keep | LockTask::Release { .. } => false,
@@ -190,7 +190,7 @@ impl EtcdLock {
             Registration::Registered { .. } => self.comparison.agreement() == Agreement::Agreed,
             Registration::None => {
                 let stays_out = !self.may_lead() || self.gives_way;
-                stays_out && !self.endpoints.has_other_store() && !self.link.directive.is_lock_check_pending
+                stays_out && !self.endpoints.has_other_store() && !self.link.desired.is_lock_check_pending
             }
             Registration::Taken { .. } | Registration::Leaving { .. } => false,
         };
@@ -205,8 +205,8 @@ impl EtcdLock {
             nonce: Some(self.settings.nonce),
             pod_revision: self.settings.pod_revision.clone(),
             priority: self.settings.priority,
-            readiness: self.link.directive.readiness,
-            has_worker: self.link.directive.has_worker && leading_since.is_none(),
+            readiness: self.link.desired.readiness,
+            has_worker: self.link.desired.has_worker && leading_since.is_none(),
             keepalive_interval: self.settings.timings.slow_keepalive_interval(),
             address: self.settings.address.clone(),
             peer: self.settings.peer().filter(|_| leading_since.is_some()).cloned(),

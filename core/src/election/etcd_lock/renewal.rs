@@ -8,13 +8,13 @@
 use std::time::Duration;
 
 use super::lease::{
-    AnsweredKeepAlive, AttemptStage, Due, KeepAliveStream, Lease, LeaseState, LeaseUse, RenewalAttempt,
+    AttemptStage, Due, KeepAliveResponse, KeepAliveStream, Lease, LeaseState, LeaseUse, RenewalAttempt,
 };
 use super::{EtcdLock, timeout_error};
 use crate::election::contract::LockStatus;
 use crate::election::effect::Effect;
 use crate::election::etcd::{
-    Answer, Body, Call, CallError, CandidateKey, EtcdEffect, Header, LockKey, Operation, Request,
+    Body, Call, CallError, CandidateKey, EtcdEffect, Header, LockKey, Operation, Request, Response,
 };
 use crate::election::notice::{Notice, RenewalFailure};
 use crate::election::reason::Reason;
@@ -99,7 +99,7 @@ impl EtcdLock {
             Participation::Candidate => true,
             Participation::Observer => false,
         };
-        candidate && !self.link.directive.task.is_standing_down() && !self.is_barred() && !self.is_recovering()
+        candidate && !self.link.desired.task.is_standing_down() && !self.is_barred() && !self.is_recovering()
     }
 
     pub(super) fn on_granted(&mut self, now: ClockReading, granted: LeaseId, ttl: Duration) {
@@ -137,7 +137,7 @@ impl EtcdLock {
         };
         self.response_time.note(now.boot.since(attempt.sent.boot));
         let sent = if Protection::LatestSend.is_off() { now } else { attempt.sent };
-        let keep_alive = AnsweredKeepAlive { sent, arrived: now.boot, ttl, raft_term: header.raft_term };
+        let keep_alive = KeepAliveResponse { sent, arrived: now.boot, ttl, raft_term: header.raft_term };
         self.change_lease(|lease| lease.keep_alives.on_answered(keep_alive));
         if !self.must_confirm() {
             self.read_raft_term_if_next(now, header.raft_term);
@@ -182,7 +182,7 @@ impl EtcdLock {
         self.link.term().is_some() || ((self.link.is_standing_by() || resumes()) && self.adoptable_lock().is_some())
     }
 
-    fn send_confirm(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: AnsweredKeepAlive) {
+    fn send_confirm(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: KeepAliveResponse) {
         let id = self.out.next_op();
         let endpoint = attempt.stream.endpoint;
         let timeout = self.attempt_timeout();
@@ -211,7 +211,7 @@ impl EtcdLock {
         self.held_lease().is_some_and(|lease| lease.renewals.is_awaiting_confirm(op))
     }
 
-    pub(super) fn on_confirm_answered(&mut self, now: ClockReading, op: OpId, result: Result<Answer, CallError>) {
+    pub(super) fn on_confirm_answered(&mut self, now: ClockReading, op: OpId, result: Result<Response, CallError>) {
         let Some(lease) = self.held_lease_mut() else { return };
         if result.is_err() && lease.renewals.is_confirm_overdue(op) {
             // It has counted as failed already.
@@ -228,13 +228,13 @@ impl EtcdLock {
                 self.fail_attempt(now, &attempt, RenewalFailure::Error);
             }
             Ok(answer) => {
-                let Body::Confirmed { lock, candidate, vetoes } = answer.body else {
+                let Body::Confirmed { lock, candidate, blockers } = answer.body else {
                     unreachable!("a confirm answered with {:?}", answer.body)
                 };
                 self.contact.note_round_trip(keep_alive.arrived);
                 self.response_time.note(now.boot.since(keep_alive.arrived));
                 self.note_raft_term(now, keep_alive.arrived, answer.header.raft_term);
-                self.on_vetoes_read(now, answer.header.revision, vetoes);
+                self.on_vetoes_read(now, answer.header.revision, blockers);
                 if self.is_superseded(candidate.as_ref().and_then(CandidateKey::writer)) {
                     self.on_superseded();
                 } else {
@@ -250,7 +250,7 @@ impl EtcdLock {
         &mut self,
         now: ClockReading,
         attempt: &RenewalAttempt,
-        keep_alive: AnsweredKeepAlive,
+        keep_alive: KeepAliveResponse,
         header: Header,
         lock: Option<LockKey>,
     ) {
@@ -280,7 +280,7 @@ impl EtcdLock {
     }
 
     /// Handles a confirmed renewal: extends `until`, and makes this candidate the leader if it holds the lock.
-    fn on_renewal_confirmed(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: AnsweredKeepAlive) {
+    fn on_renewal_confirmed(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: KeepAliveResponse) {
         if !self.counts(keep_alive) {
             self.keep_stream(now, attempt);
             if self.lease_use() != Some(LeaseUse::Waiting) {
@@ -290,7 +290,8 @@ impl EtcdLock {
         }
         self.extend_until(keep_alive);
         self.finish_attempt(now, attempt);
-        let usable = self.held_lease().and_then(Lease::right).is_some_and(|right| !right.end().passed(now));
+        let usable =
+            self.held_lease().and_then(Lease::deadlines).is_some_and(|deadlines| !deadlines.earliest().passed(now));
         if !usable {
             // The clock jumped after the keep-alive was sent, or the renewal took so long that its `until` has passed.
             // Renew again soon, but after a backoff, so that renewals do not repeat as fast as etcd answers.
@@ -300,12 +301,12 @@ impl EtcdLock {
             return;
         }
         if self.link.is_in_jeopardy() {
-            let right = self.held_lease().and_then(Lease::right).expect("a renewal was confirmed just now");
+            let deadlines = self.held_lease().and_then(Lease::deadlines).expect("a renewal was confirmed just now");
             // Without a promise the lock stays idle. Otherwise each renewal would start the next one at once.
-            if !self.link.limit(right).end().passed(now) {
+            if !self.link.limit(deadlines).earliest().passed(now) {
                 self.campaign.end_idle_time();
             }
-            self.link.regain(right);
+            self.link.regain(deadlines);
         } else if self.link.is_standing_by()
             && self.may_take_front()
             && let Some(token) = self.adoptable_lock().map(|lock| lock.create_revision)
@@ -316,7 +317,7 @@ impl EtcdLock {
         }
     }
 
-    pub(super) fn extend_until(&mut self, keep_alive: AnsweredKeepAlive) {
+    pub(super) fn extend_until(&mut self, keep_alive: KeepAliveResponse) {
         let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { self.settings.timings.safety_margin() };
         let stop_time = self.settings.timings.stop_time();
         self.change_lease(|lease| lease.keep_alives.on_confirmed(keep_alive, keep_alive.until(margin, stop_time)));
@@ -406,10 +407,10 @@ impl EtcdLock {
     /// The keep-alive stream has ended. From now on the right to lead lasts at most for the reconnect window.
     fn open_reconnect_window(&mut self, now: ClockReading) {
         let window = self.settings.timings.reconnect_window();
-        let (is_leading, is_free) = (self.link.leading_term().is_some(), self.link.directive.deputy.promised.is_none());
+        let (is_leading, is_free) = (self.link.leading_term().is_some(), self.link.desired.deputy.promised.is_none());
         let Some(lease) = self.held_lease_mut().filter(|_| is_leading) else { return };
         if lease.keep_alives.open_reconnect_window(now.boot.after(window)) && is_free {
-            let left = lease.right().map_or(Duration::ZERO, |right| right.end().remaining(now));
+            let left = lease.deadlines().map_or(Duration::ZERO, |deadlines| deadlines.earliest().remaining(now));
             self.report(Notice::StreamEnded { window: left });
         }
     }

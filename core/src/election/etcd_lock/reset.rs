@@ -8,7 +8,7 @@
 use super::direct_requests::Direct;
 use super::pending_requests::SentRequest;
 use super::{EtcdLock, failure};
-use crate::election::etcd::{Answer, Call, CallError, Operation, Vetoes};
+use crate::election::etcd::{Blockers, Call, CallError, Operation, Response};
 use crate::election::settings::Participation;
 use crate::ids::{EndpointId, Revision};
 use crate::time::ClockReading;
@@ -20,12 +20,12 @@ impl EtcdLock {
     }
 
     /// Writes the mark if this observation proves the reset and shows no mark. The next one shows whether that worked.
-    pub(super) fn mark_reset(&mut self, now: ClockReading, endpoint: EndpointId, at: Revision, vetoes: Vetoes) {
+    pub(super) fn mark_reset(&mut self, now: ClockReading, endpoint: EndpointId, at: Revision, blockers: Blockers) {
         // With several endpoints, the known lock key may come from another one.
         let lock = self.observed_lock.lock().filter(|_| self.keys.endpoints == 1);
         let is_proven = self.history.is_loss_proven(endpoint, at, lock);
         let epoch = self.settings.epoch;
-        let is_missing = vetoes.reset_in.is_none_or(|marked| marked < epoch);
+        let is_missing = blockers.reset_in.is_none_or(|marked| marked < epoch);
         if is_proven && is_missing && self.settings.part == Participation::Candidate {
             let sent = self.send_once(now, endpoint, Call::MarkReset { epoch });
             self.direct.add(Direct::Mark, sent);
@@ -33,7 +33,7 @@ impl EtcdLock {
         }
     }
 
-    pub(super) fn on_marked(&mut self, sent: &SentRequest, result: Result<Answer, CallError>) {
+    pub(super) fn on_marked(&mut self, sent: &SentRequest, result: Result<Response, CallError>) {
         if let Err(error) = result {
             self.report(failure(sent.endpoint, Operation::MarkReset, error));
         }

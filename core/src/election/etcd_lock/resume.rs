@@ -16,7 +16,7 @@ use crate::election::contract::LockUpdate;
 use crate::election::etcd::{Call, CandidateKey, Header, LockKey, Operation};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
-use crate::election::settings::{Held, Memory, Recovery};
+use crate::election::settings::{Held, Recovery, SavedState};
 use crate::ids::{LeaseId, Nonce, Term};
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
@@ -30,7 +30,7 @@ pub(super) enum Recovering {
     Waiting(Recovery),
     /// This process has taken over the earlier lease. It does not know yet whether the lock key is still attached to
     /// it. Its keep-alives hold the lock, so from the first one on it has a deadline for leading.
-    Resuming { memory: Memory, lead_by: Option<Instant> },
+    Resuming { saved: SavedState, lead_by: Option<Instant> },
 }
 
 impl Recovering {
@@ -43,14 +43,14 @@ impl Recovering {
 
     /// The keys of the inherited term have moved to this lease.
     pub(super) const fn on_moved(&mut self, to: LeaseId) {
-        if let Self::Resuming { memory: Memory { held: Held::EtcdLease { lease, .. }, .. }, .. } = self {
+        if let Self::Resuming { saved: SavedState { held: Held::EtcdLease { lease, .. }, .. }, .. } = self {
             *lease = to;
         }
     }
 
     /// The second lease of an earlier process that died during a move is gone. Its first one is released next.
     pub(super) fn on_revoked(&mut self, revoked: LeaseId) {
-        if let Self::Waiting(Recovery::Release { memory: Memory { held, .. }, .. }) = self
+        if let Self::Waiting(Recovery::Release { saved: SavedState { held, .. }, .. }) = self
             && let Held::EtcdLease { other_lease, .. } = held
         {
             other_lease.take_if(|lease| *lease == revoked);
@@ -58,10 +58,11 @@ impl Recovering {
     }
 
     /// The saved state of the earlier process, while it is still of use.
-    pub(super) const fn memory(&self) -> Option<&Memory> {
+    pub(super) const fn saved_state(&self) -> Option<&SavedState> {
         match self {
-            Self::Waiting(Recovery::Resume(memory) | Recovery::Release { memory, .. })
-            | Self::Resuming { memory, .. } => Some(memory),
+            Self::Waiting(Recovery::Resume(saved) | Recovery::Release { saved, .. }) | Self::Resuming { saved, .. } => {
+                Some(saved)
+            }
             Self::Waiting(Recovery::Nothing) | Self::Nothing => None,
         }
     }
@@ -73,12 +74,12 @@ impl EtcdLock {
         self.expire_resuming(now);
         let Recovering::Waiting(recovery) = &self.recovering else { return };
         let Some(cluster) = self.endpoints.cluster() else { return };
-        let (memory, not_before) = match recovery {
+        let (saved, not_before) = match recovery {
             Recovery::Nothing => unreachable!("nothing is not waited for"),
-            Recovery::Resume(memory) => (memory.clone(), None),
-            Recovery::Release { memory, not_before } => (memory.clone(), Some(*not_before)),
+            Recovery::Resume(saved) => (saved.clone(), None),
+            Recovery::Release { saved, not_before } => (saved.clone(), Some(*not_before)),
         };
-        let of_this_cluster = match memory.held {
+        let of_this_cluster = match saved.held {
             Held::EtcdLease { cluster: held_in, lease, other_lease } => {
                 (held_in == cluster && !self.is_barred()).then_some((lease, other_lease))
             }
@@ -86,7 +87,7 @@ impl EtcdLock {
         };
         let Some((lease, other_lease)) = of_this_cluster else {
             self.recovering = Recovering::Nothing;
-            self.report(Notice::NotResumed { term: memory.term });
+            self.report(Notice::NotResumed { term: saved.term });
             self.on_nothing_held();
             return;
         };
@@ -100,10 +101,10 @@ impl EtcdLock {
                 self.request(now, Call::Revoke { lease: other_lease.unwrap_or(lease) });
             }
         } else {
-            let term = memory.term;
-            self.link.notify(LockUpdate::Resuming { validity: memory.validity });
+            let term = saved.term;
+            self.link.notify(LockUpdate::Resuming { validity: saved.validity });
             self.lease = LeaseState::Held(Lease::new(lease, LeaseUse::Leading, None, now.boot));
-            self.recovering = Recovering::Resuming { memory, lead_by: None };
+            self.recovering = Recovering::Resuming { saved, lead_by: None };
             self.report(Notice::Resuming { term });
         }
     }
@@ -112,13 +113,13 @@ impl EtcdLock {
     /// when the answers of the earlier process have expired. None of them is valid for longer than its lease.
     pub(super) fn give_up_recovery(&mut self, now: ClockReading) -> Option<Instant> {
         let Recovering::Waiting(recovery) = &mut self.recovering else { return None };
-        let (memory, not_before) = match recovery {
+        let (saved, not_before) = match recovery {
             Recovery::Nothing => return None,
-            Recovery::Resume(memory) => (memory.clone(), now.boot.after(memory.validity)),
-            Recovery::Release { memory, not_before } => (memory.clone(), *not_before),
+            Recovery::Resume(saved) => (saved.clone(), now.boot.after(saved.validity)),
+            Recovery::Release { saved, not_before } => (saved.clone(), *not_before),
         };
-        let not_before = not_before.clamp(now.boot, now.boot.after(memory.ttl));
-        *recovery = Recovery::Release { memory, not_before };
+        let not_before = not_before.clamp(now.boot, now.boot.after(saved.ttl));
+        *recovery = Recovery::Release { saved, not_before };
         Some(not_before)
     }
 
@@ -127,7 +128,9 @@ impl EtcdLock {
     fn expire_resuming(&mut self, now: ClockReading) {
         let has_renewed = self.held_lease().is_some_and(|lease| lease.keep_alives.last().is_some());
         let after_ttl = now.boot.after(self.lease_ttl());
-        let Recovering::Resuming { memory: Memory { term, .. }, ref mut lead_by } = self.recovering else { return };
+        let Recovering::Resuming { saved: SavedState { term, .. }, ref mut lead_by } = self.recovering else {
+            return;
+        };
         *lead_by = lead_by.or(has_renewed.then_some(after_ttl));
         if self.link.is_starting() && lead_by.is_some_and(|by| now.boot >= by) {
             self.report(Notice::NotResumed { term });
@@ -147,7 +150,7 @@ impl EtcdLock {
 
     /// The call that replaces the earlier process with this one, if there is a term to resume.
     pub(super) fn resume_call(&self, now: ClockReading, lease: LeaseId) -> Option<Call> {
-        let Recovering::Resuming { memory: Memory { term, .. }, .. } = self.recovering else { return None };
+        let Recovering::Resuming { saved: SavedState { term, .. }, .. } = self.recovering else { return None };
         Some(Call::Resume { lease, token: term.token, record: self.record(now, Some(now.wall)) })
     }
 
@@ -160,7 +163,7 @@ impl EtcdLock {
         candidate: Option<CandidateKey>,
         lock: Option<LockKey>,
     ) {
-        let Recovering::Resuming { memory, .. } = self.recovering.clone() else { return };
+        let Recovering::Resuming { saved, .. } = self.recovering.clone() else { return };
         if self.held_lease().is_none_or(|held| held.id() != lease) {
             return;
         }
@@ -172,7 +175,7 @@ impl EtcdLock {
             self.on_lock_observed(now, header.revision, lock);
             return;
         }
-        self.report(Notice::NotResumed { term: memory.term });
+        self.report(Notice::NotResumed { term: saved.term });
         if lock.as_ref().is_some_and(|lock| lock.lease == Some(lease)) {
             // Clients may still rely on the earlier process's answers, so the lease is left to expire.
             self.report(Notice::Released { confirmed: false });
@@ -196,7 +199,7 @@ impl EtcdLock {
             self.link.report_ready(Reason::Registered);
             return;
         };
-        if self.held_lease().and_then(Lease::right).is_some_and(|right| !right.end().passed(now)) {
+        if self.held_lease().and_then(Lease::deadlines).is_some_and(|deadlines| !deadlines.earliest().passed(now)) {
             let term = Term { epoch: self.settings.epoch, token };
             self.win(now, term, Reason::Inherited);
             self.recovering = Recovering::Nothing;

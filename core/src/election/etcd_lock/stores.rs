@@ -14,7 +14,7 @@ use super::veto::KnownVeto;
 use crate::election::contract::LockUpdate;
 use crate::election::effect::Effect;
 use crate::election::etcd::{
-    Answer, Body, Call, CallError, CandidateKey, EtcdEffect, EtcdEvent, Header, LockKey, Operation,
+    Body, Call, CallError, CandidateKey, EtcdEffect, EtcdEvent, Header, LockKey, Operation, Response,
 };
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
@@ -119,20 +119,20 @@ impl EtcdLock {
         &mut self,
         now: ClockReading,
         sent: &SentRequest,
-        result: Result<Answer, CallError>,
+        result: Result<Response, CallError>,
     ) {
         let endpoint = sent.endpoint;
         let answer = match result {
             Ok(answer) => answer,
             Err(error) => return self.on_probe_failed(now, endpoint, Operation::Confirm, error),
         };
-        let Body::Confirmed { lock, candidate, vetoes: _ } = answer.body else {
+        let Body::Confirmed { lock, candidate, blockers: _ } = answer.body else {
             unreachable!("a confirm answered with {:?}", answer.body)
         };
         self.endpoints.end_silence(endpoint);
         if !candidate.is_some_and(|key| self.is_own_key(&key)) {
             self.endpoints.note_key_missing(now.boot, endpoint);
-            self.stand_down_for_rival(now, endpoint, lock.as_ref());
+            self.step_down_for_rival(now, endpoint, lock.as_ref());
             return;
         }
         if answer.header.revision < sent.floor {
@@ -177,7 +177,7 @@ impl EtcdLock {
 
     /// Stands down if another candidate leads in another store. Neither candidate knows which store is the right one,
     /// so both stand down, and no candidate claims the lock while both stores answer.
-    fn stand_down_for_rival(&mut self, now: ClockReading, endpoint: EndpointId, lock: Option<&LockKey>) {
+    fn step_down_for_rival(&mut self, now: ClockReading, endpoint: EndpointId, lock: Option<&LockKey>) {
         let is_held = lock.is_some_and(|lock| lock.lease.is_some());
         let disagreed = self.endpoints.agreement(now.boot, self.lease_ttl()) == Agreement::Disagreed;
         if is_held && disagreed && self.endpoints.is_refused(endpoint) {
@@ -244,8 +244,8 @@ impl EtcdLock {
     #[expect(clippy::wildcard_enum_match_arm, reason = "only what etcd answers comes from an endpoint")]
     pub(super) fn origin(&self, event: &EtcdEvent) -> Option<EndpointId> {
         match event {
-            EtcdEvent::Answered { id, .. } => self.direct.endpoint_of(*id).or_else(|| self.pending.endpoint_of(*id)),
-            EtcdEvent::KeepAliveAnswered { stream, .. } => {
+            EtcdEvent::Responded { id, .. } => self.direct.endpoint_of(*id).or_else(|| self.pending.endpoint_of(*id)),
+            EtcdEvent::KeepAliveResponded { stream, .. } => {
                 let streams = self.held_lease().map(|lease| lease.renewals.streams()).unwrap_or_default();
                 streams.iter().find(|open| open.id == *stream).map(|open| open.endpoint)
             }

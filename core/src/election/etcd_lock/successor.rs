@@ -111,9 +111,9 @@ impl EtcdLock {
 
     /// When a leader that seeks a successor reads the line next. A queue shows only whether somebody waits.
     pub(super) fn survey_deadline(&self) -> Option<Instant> {
-        let is_of_use = match self.link.directive.search {
+        let is_of_use = match self.link.desired.search {
             Search::None | Search::Passive => false,
-            Search::Active => !self.is_queue() || self.link.directive.readiness.is_of_job(),
+            Search::Active => !self.is_queue() || self.link.desired.readiness.is_of_job(),
             Search::AnyStandby => true,
         };
         let is_needed = is_of_use && self.link.leading_term().is_some();
@@ -137,7 +137,7 @@ impl EtcdLock {
 
     /// Only a candidate that can lead has a key.
     pub(super) fn on_standbys_found(&mut self, now: ClockReading, keys: &[CandidateKey]) {
-        let wait = self.settings.prefer_after.filter(|_| !self.link.directive.readiness.is_of_job());
+        let wait = self.settings.prefer_after.filter(|_| !self.link.desired.readiness.is_of_job());
         let interval = wait.unwrap_or_default() / SURVEYS_PER_WAIT;
         self.survey_at = now.boot.after(interval.min(self.lease_ttl()).max(SURVEY_INTERVAL_MIN));
         let mut keys = keys.to_vec();

@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use super::EtcdLock;
 use super::observed_state::Ahead;
-use crate::election::contract::Duty;
+use crate::election::contract::DeputyTask;
 use crate::election::etcd::{
-    CandidateKey, Deletion, Finding, Header, Inquiry, LeaseTime, Operation, REVOKE_WAIT, Subject,
+    CandidateKey, Deletion, Finding, Header, LeaseTime, Operation, REVOKE_WAIT, Subject, TermEndQuery,
 };
 use crate::election::term_end::TermEnd;
 use crate::election::term_log::{Beginning, Verdict, forced_silence_min};
@@ -139,7 +139,7 @@ impl EtcdLock {
     }
 
     fn end_term(&mut self, now: Instant, term: FollowedTerm, is_watched: bool) {
-        let is_deputy = matches!(self.link.directive.deputy.duty, Duty::Release(_));
+        let is_deputy = matches!(self.link.desired.deputy.task, DeputyTask::Release(_));
         let was_port_dead = self.terms.is_port_dead(now);
         let is_overwritten =
             self.observed_lock.lock().is_some_and(|lock| lock.create_revision == term.leader.term.token);
@@ -163,20 +163,20 @@ impl EtcdLock {
     }
 
     /// The next inquiry that is due. None has a deadline, because the driver's turn in each second is enough.
-    pub(in crate::election) fn poll_inquiry(&mut self, now: Instant) -> Option<Inquiry> {
+    pub(in crate::election) fn poll_term_end_query(&mut self, now: Instant) -> Option<TermEndQuery> {
         // A claim must not wait behind these reads.
         let is_busy = self.link.is_leaving() || self.pending.is_pending(Operation::Claim);
         let endpoint = self.endpoints.preferred().filter(|_| !is_busy && !self.contact.is_unreachable())?;
         if let Some(ended) = self.term_ends.ended.iter_mut().find(|ended| !ended.is_asked) {
             ended.is_asked = true;
             let subject = Subject::Deletion { token: ended.term.leader.term.token, after: ended.term.seen.0 };
-            return Some(Inquiry { endpoint, subject });
+            return Some(TermEndQuery { endpoint, subject });
         }
         let is_near = self.is_near_lock();
         let is_due = |term: &&mut FollowedTerm| is_near && matches!(term.sampling, Sampling::Due(at) if now >= at);
         let term = self.term_ends.current.as_mut().filter(is_due)?;
         term.sampling = Sampling::Sent(now);
-        Some(Inquiry { endpoint, subject: Subject::Lease(term.lease) })
+        Some(TermEndQuery { endpoint, subject: Subject::Lease(term.lease) })
     }
 
     pub(in crate::election) fn on_finding(&mut self, now: Instant, finding: Finding) {

@@ -6,7 +6,7 @@
 
 use super::EtcdLock;
 use crate::election::contract::LockUpdate;
-use crate::election::etcd::Vetoes;
+use crate::election::etcd::Blockers;
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::ids::{Epoch, Revision};
@@ -44,12 +44,12 @@ impl KnownVeto {
     }
 
     /// Stores the veto for a candidate of this epoch, unless a newer state is known. Returns whether it was stored.
-    fn update(&mut self, at: Revision, vetoes: Vetoes, epoch: Epoch) -> bool {
+    fn update(&mut self, at: Revision, blockers: Blockers, epoch: Epoch) -> bool {
         if self.read_at.is_some_and(|known| at < known) {
             return false;
         }
-        let reset = vetoes.reset_in.filter(|marked| *marked >= epoch && !Protection::NoResetMark.is_off());
-        let other_layout = vetoes.other_layout && !Protection::NoLayoutCheck.is_off();
+        let reset = blockers.reset_in.filter(|marked| *marked >= epoch && !Protection::NoResetMark.is_off());
+        let other_layout = blockers.other_layout && !Protection::NoLayoutCheck.is_off();
         self.veto = reset.map(Veto::Reset).or_else(|| other_layout.then_some(Veto::OtherLayout));
         self.read_at = Some(at);
         true
@@ -57,11 +57,11 @@ impl KnownVeto {
 }
 
 impl EtcdLock {
-    pub(super) fn on_vetoes_read(&mut self, now: ClockReading, at: Revision, vetoes: Vetoes) {
-        if self.is_barred() || !self.veto.update(at, vetoes, self.settings.epoch) {
+    pub(super) fn on_vetoes_read(&mut self, now: ClockReading, at: Revision, blockers: Blockers) {
+        if self.is_barred() || !self.veto.update(at, blockers, self.settings.epoch) {
             return;
         }
-        self.on_held_key_read(now, at, vetoes.held);
+        self.on_held_key_read(now, at, blockers.held);
         match self.veto.get() {
             Some(Veto::OtherLayout) => self.report(Notice::OtherLayout),
             Some(Veto::Reset(epoch)) => self.report(Notice::ResetMarkFound { epoch }),

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::Leadership;
-use super::state::{CandidateState, StandDownStep, StandingDown};
+use super::state::{CandidateState, StandingDown, StepDownPhase};
 use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::reason::Reason;
@@ -32,8 +32,8 @@ impl Leadership {
 
     /// The candidate goes on standing down, but nothing may act any more.
     pub(super) fn lose_in_drain(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
-        if let Some(right) = &mut self.right {
-            right.until = right.until.at_most(now.boot);
+        if let Some(deadlines) = &mut self.deadlines {
+            deadlines.until = deadlines.until.at_most(now.boot);
         }
         self.cut_drain_short(reason, out);
     }
@@ -51,12 +51,13 @@ impl Leadership {
     }
 
     fn awaits_owner(&self) -> bool {
-        let CandidateState::StandingDown(StandingDown { step: StandDownStep::Settling { awaited, .. }, .. }) =
-            self.state
+        let CandidateState::StandingDown(StandingDown {
+            phase: StepDownPhase::AwaitingClients { awaited, .. }, ..
+        }) = self.state
         else {
             return false;
         };
-        self.has_owners && awaited.answers.is_some()
+        self.has_owners && awaited.responses.is_some()
     }
 
     /// The end of a drain of this length. The release must still fit into the pod's grace period.
@@ -73,7 +74,7 @@ impl Leadership {
 
     pub(in crate::election) fn owner_drain(&self) -> Option<OwnerDrain> {
         let began = self.drain_began.filter(|_| self.awaits_owner())?;
-        let until = self.right?.end().at_most(self.drain_end(self.settings.timings.drain_time())?);
+        let until = self.deadlines?.earliest().at_most(self.drain_end(self.settings.timings.drain_time())?);
         Some(OwnerDrain { began, until })
     }
 }

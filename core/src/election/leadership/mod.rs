@@ -7,18 +7,18 @@ mod drain;
 mod handover;
 mod hook;
 mod job_pod;
+mod label;
 mod pod;
 mod preference;
-mod publication;
-mod standing_down;
 mod state;
+mod step_down;
 mod work;
 mod worker;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::contract::{DeputyDirective, Directive, LockTask, LockUpdate, RightToLead, Search};
+use super::contract::{DeputyDesiredState, DesiredState, LeaderDeadlines, LockTask, LockUpdate, Search};
 use super::deputy::{Activity, Standing};
 use super::effect::Effect;
 use super::event::LockCheck;
@@ -37,11 +37,11 @@ use command::CommandWatch;
 use handover::Handover;
 use hook::HookFailures;
 use job_pod::JobPod;
+use label::PodLabel;
 pub use pod::SILENT_KUBELET_TIMEOUT;
 use pod::{Deletion, Service};
 use preference::Preference;
-use publication::PublishedRole;
-use state::{CandidateState, Goal, StandDownStep, StandingDown};
+use state::{CandidateState, Goal, StandingDown, StepDownPhase};
 use work::WorkState;
 use worker::WorkerWatch;
 
@@ -51,16 +51,16 @@ pub(super) struct Leadership {
     settings: Arc<Settings>,
     state: CandidateState,
     /// Always present while it leads. In any other state it may be outdated.
-    right: Option<RightToLead>,
+    deadlines: Option<LeaderDeadlines>,
     jeopardy_episodes: u64,
     /// When the right to lead ended, at the start of the last jeopardy.
     jeopardy_since: Instant,
     /// Present after a resignation, or after another program removed this leader's lock.
     cool_down: Option<CoolDown>,
     /// Until when, at the latest, clients may rely on answers that it gave as leader. `None` when that is over.
-    answers_valid_until: Option<Instant>,
+    responses_valid_until: Option<Instant>,
     /// The same for the answers of an earlier process, if this process resumes its term.
-    inherited_answers_until: Option<Instant>,
+    inherited_responses_until: Option<Instant>,
     /// Present during the drain of a planned stop.
     drain_began: Option<Instant>,
     /// Most applications name no owner, and their leaders need no drain.
@@ -79,7 +79,7 @@ pub(super) struct Leadership {
     worker: WorkerWatch,
     command: CommandWatch,
     hook: HookFailures,
-    published: PublishedRole,
+    label: PodLabel,
     handover: Handover,
     /// The check of a successor takes longer if the store is slow.
     response_time: ResponseTime,
@@ -99,12 +99,12 @@ impl Leadership {
     pub(super) fn new(settings: Arc<Settings>) -> Self {
         Self {
             state: CandidateState::Starting,
-            right: None,
+            deadlines: None,
             jeopardy_episodes: 0,
             jeopardy_since: Instant::from_nanos(0),
             cool_down: None,
-            answers_valid_until: None,
-            inherited_answers_until: None,
+            responses_valid_until: None,
+            inherited_responses_until: None,
             drain_began: None,
             has_owners: false,
             application: AppStatus::of(settings.application),
@@ -118,7 +118,7 @@ impl Leadership {
             worker: WorkerWatch::default(),
             command: CommandWatch::default(),
             hook: HookFailures::default(),
-            published: PublishedRole::default(),
+            label: PodLabel::default(),
             handover: Handover::None,
             response_time: ResponseTime::default(),
             handover_answer: None,
@@ -128,27 +128,27 @@ impl Leadership {
     }
 
     /// What leadership wants from the lock now.
-    pub(super) fn directive(&self) -> Directive {
+    pub(super) fn desired_state(&self) -> DesiredState {
         let task = match &self.state {
             CandidateState::Starting | CandidateState::Standby => self.follower_task(),
             CandidateState::Leading { .. } => LockTask::Lead,
             CandidateState::Jeopardy { .. } => LockTask::Regain,
-            CandidateState::StandingDown(StandingDown { goal, step, .. }) => match step {
-                StandDownStep::Settling { .. } if self.drain_began.is_some() => LockTask::Lead,
-                StandDownStep::Settling { .. } | StandDownStep::Unpublishing { .. } => LockTask::Keep,
-                StandDownStep::Releasing => LockTask::Release { leave: *goal == Goal::Stop },
+            CandidateState::StandingDown(StandingDown { goal, phase, .. }) => match phase {
+                StepDownPhase::AwaitingClients { .. } if self.drain_began.is_some() => LockTask::Lead,
+                StepDownPhase::AwaitingClients { .. } | StepDownPhase::RemovingLabel { .. } => LockTask::Keep,
+                StepDownPhase::Releasing => LockTask::Release { leave: *goal == Goal::Stop },
             },
             CandidateState::Stopped => LockTask::Release { leave: true },
         };
         // A release comes after the end of the answers that were really given, which can be before their latest end.
-        let answers_are_valid = self.may_have_valid_answers() && !matches!(task, LockTask::Release { .. });
+        let responses_are_valid = self.may_have_valid_responses() && !matches!(task, LockTask::Release { .. });
         let is_of_job = self.is_of_job();
         let seeks_successor =
             is_of_job || self.preference.is_some() || matches!(self.service, Service::KubeletSilent { .. });
         let search = if seeks_successor { Search::Active } else { self.worker.search() };
-        Directive {
+        DesiredState {
             task,
-            answers_are_valid,
+            responses_are_valid,
             work_is_running: self.work.is_running(),
             successor: self.handover.successor(),
             search: search.max(self.command.search()),
@@ -160,12 +160,12 @@ impl Leadership {
             hides_priority: self.command.hides_priority(),
             is_pod_deleted: self.deletion != Deletion::None,
             is_lock_check_pending: self.lock_check == LockCheck::Pending,
-            deputy: DeputyDirective::default(),
+            deputy: DeputyDesiredState::default(),
         }
     }
 
-    const fn may_have_valid_answers(&self) -> bool {
-        self.answers_valid_until.is_some() || self.inherited_answers_until.is_some()
+    const fn may_have_valid_responses(&self) -> bool {
+        self.responses_valid_until.is_some() || self.inherited_responses_until.is_some()
     }
 
     /// What the heartbeat must know. A hook for standing down is not limited by a promise, so the pings go on until
@@ -177,14 +177,14 @@ impl Leadership {
         last_round_trip: Option<Instant>,
         can_name: bool,
     ) -> Standing {
-        let relied_until = self.answers_valid_until.max(self.inherited_answers_until).unwrap_or(now.boot);
-        let has_lease = self.right.is_some_and(|right| !right.until.passed(now));
+        let relied_until = self.responses_valid_until.max(self.inherited_responses_until).unwrap_or(now.boot);
+        let has_lease = self.deadlines.is_some_and(|deadlines| !deadlines.until.passed(now));
         let activity = match self.state {
             CandidateState::Leading { .. } => Activity::Leading,
             CandidateState::Starting => Activity::StandingBy,
             CandidateState::Stopped => Activity::Absent,
             // It stays bound, because it may release an old record only while the promise lasts.
-            CandidateState::StandingDown(StandingDown { step: StandDownStep::Releasing, .. }) => Activity::Expired,
+            CandidateState::StandingDown(StandingDown { phase: StepDownPhase::Releasing, .. }) => Activity::Expired,
             CandidateState::StandingDown(_) if has_lease && self.state.term().is_some() => Activity::Draining,
             _ if now.boot < relied_until || self.work.is_running() => Activity::Holding,
             CandidateState::StandingDown(_) => Activity::Holding,
@@ -202,22 +202,22 @@ impl Leadership {
             LockUpdate::Ready(reason) => self.transition(reason, out, CandidateState::finish_starting),
             LockUpdate::Resuming { validity } => {
                 // With a validity of zero there are no such answers, so there must be no deadline either.
-                self.inherited_answers_until = Some(now.boot.after(validity)).filter(|until| now.boot < *until);
-                self.answers_valid_until = self.inherited_answers_until;
+                self.inherited_responses_until = Some(now.boot.after(validity)).filter(|until| now.boot < *until);
+                self.responses_valid_until = self.inherited_responses_until;
             }
             LockUpdate::CoolDownEnded => self.cool_down = None,
-            LockUpdate::Won { term, right, reason } => {
+            LockUpdate::Won { term, deadlines, reason } => {
                 self.cool_down = None;
-                self.right = Some(right);
+                self.deadlines = Some(deadlines);
                 self.transition(reason, out, |state| state.lead(term));
             }
-            LockUpdate::RightChanged(right) => {
+            LockUpdate::DeadlinesChanged(deadlines) => {
                 // With a new promise, or with none needed, the last renewal is enough.
-                if self.right.replace(right).is_some_and(|before| before.promised != right.promised) {
-                    self.regain(now, right, out);
+                if self.deadlines.replace(deadlines).is_some_and(|before| before.promised != deadlines.promised) {
+                    self.regain(now, deadlines, out);
                 }
             }
-            LockUpdate::Regained(right) => self.regain(now, right, out),
+            LockUpdate::Regained(deadlines) => self.regain(now, deadlines, out),
             LockUpdate::Named(_) => {}
             LockUpdate::Lost(reason) => self.lose(now, reason, out),
             LockUpdate::MustResign(reason) => self.on_resign(now, self.forced_cool_down(), reason, out),
@@ -228,9 +228,9 @@ impl Leadership {
         }
     }
 
-    fn regain(&mut self, now: ClockReading, right: RightToLead, out: &mut Outbox) {
-        self.right = Some(right);
-        if matches!(self.state, CandidateState::Jeopardy { .. }) && !right.end().passed(now) {
+    fn regain(&mut self, now: ClockReading, deadlines: LeaderDeadlines, out: &mut Outbox) {
+        self.deadlines = Some(deadlines);
+        if matches!(self.state, CandidateState::Jeopardy { .. }) && !deadlines.earliest().passed(now) {
             self.transition(Reason::Resumed, out, CandidateState::resume);
             out.report(Notice::TermContinued { leaderless: now.boot.since(self.jeopardy_since) });
         }
@@ -253,21 +253,21 @@ impl Leadership {
     }
 
     /// If the right to lead has ended, this moves a leader into jeopardy, or ends a drain.
-    pub(super) fn expire_right(&mut self, now: ClockReading, out: &mut Outbox) {
-        let Some(right) = self.right_in_use() else { return };
+    pub(super) fn expire_leadership(&mut self, now: ClockReading, out: &mut Outbox) {
+        let Some(deadlines) = self.deadlines_in_force() else { return };
         if self.lead().is_some() || self.owner_drain().is_some() {
             // Until now, requests may have got promises from the view of the last turn.
             let validity = self.settings.timings.answer_validity();
-            self.answers_valid_until = Some(right.until.boot().min(now.boot.after(validity)));
+            self.responses_valid_until = Some(deadlines.until.boot().min(now.boot.after(validity)));
         }
-        if !right.end().passed(now) {
+        if !deadlines.earliest().passed(now) {
             return;
         }
-        let reason = if now.boot >= right.until.boot() {
+        let reason = if now.boot >= deadlines.until.boot() {
             Reason::UntilPassed
-        } else if right.end().clock_jumped(now) {
+        } else if deadlines.earliest().clock_jumped(now) {
             Reason::ClockJumped
-        } else if right.promised.is_some() {
+        } else if deadlines.promised.is_some() {
             Reason::PromiseEnded
         } else {
             Reason::StreamEnded
@@ -277,35 +277,36 @@ impl Leadership {
         }
         self.jeopardy_episodes += 1;
         // A process that was frozen notices the end late.
-        self.jeopardy_since = right.end().boot().min(now.boot);
+        self.jeopardy_since = deadlines.earliest().boot().min(now.boot);
         self.transition(reason, out, CandidateState::enter_jeopardy);
     }
 
     /// Present while it leads or drains.
-    fn right_in_use(&self) -> Option<RightToLead> {
-        self.right.filter(|_| self.lead().is_some() || self.drain_began.is_some())
+    fn deadlines_in_force(&self) -> Option<LeaderDeadlines> {
+        self.deadlines.filter(|_| self.lead().is_some() || self.drain_began.is_some())
     }
 
     /// Does what is due by the clock, by the application's health, by the pods, or because a wait is over.
     pub(super) fn advance(&mut self, now: ClockReading, out: &mut Outbox) {
-        self.inherited_answers_until = self.inherited_answers_until.filter(|until| now.boot < *until);
+        self.inherited_responses_until = self.inherited_responses_until.filter(|until| now.boot < *until);
         self.resign_if_unhealthy(now, out);
         self.resign_for_pods(now, out);
         self.worker.advance(now.boot, self.lead().map(|lead| lead.term), out);
         self.command.advance(now.boot, self.lead().is_some(), out);
         self.hook.advance(now.boot, self.lead().is_some());
         self.advance_handover(now, out);
-        self.advance_standing_down(now);
+        self.advance_step_down(now);
         self.end_drain_if_done();
-        self.answers_valid_until = self.answers_valid_until.filter(|until| now.boot < *until);
+        self.responses_valid_until = self.responses_valid_until.filter(|until| now.boot < *until);
         self.cool_down = self.cool_down.filter(|cool_down| now.boot < cool_down.until);
     }
 
-    /// When [`advance`](Self::advance) or [`expire_right`](Self::expire_right) is due next.
+    /// When [`advance`](Self::advance) or [`expire_leadership`](Self::expire_leadership) is due next.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let right_or_answers = self.right_in_use().map(|right| right.end().boot()).or(self.answers_valid_until);
+        let leadership_or_responses =
+            self.deadlines_in_force().map(|deadlines| deadlines.earliest().boot()).or(self.responses_valid_until);
         let cool_down = self.cool_down.map(|cool_down| cool_down.until);
-        let deadlines = [right_or_answers, cool_down, self.inherited_answers_until, self.standing_down_deadline()];
+        let deadlines = [leadership_or_responses, cool_down, self.inherited_responses_until, self.step_down_deadline()];
         let others =
             [self.handover_deadline(), self.deletion_deadline(), self.worker.deadline(), self.command.deadline()];
         deadlines.into_iter().chain(others).flatten().chain(self.hook.paused_until()).min()
@@ -334,14 +335,14 @@ impl Leadership {
     /// The term that it leads, and its end.
     pub(super) fn lead(&self) -> Option<Lead> {
         let CandidateState::Leading { term } = self.state else { return None };
-        let right = self.right.expect("a leader has a right to lead");
-        Some(Lead { term, until: right.end() })
+        let deadlines = self.deadlines.expect("a leader has a right to lead");
+        Some(Lead { term, until: deadlines.earliest() })
     }
 
     /// The term that it stands down from, and the end of its right.
     pub(super) fn draining(&self) -> Option<Lead> {
         let term = self.state.term().filter(|_| self.public_state() == PublicState::StandingDown)?;
-        Some(Lead { term, until: self.right?.end() })
+        Some(Lead { term, until: self.deadlines?.earliest() })
     }
 
     /// Makes a transition and reports it.

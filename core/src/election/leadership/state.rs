@@ -35,7 +35,7 @@ pub(super) enum CandidateState {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct StandingDown {
     pub(super) goal: Goal,
-    pub(super) step: StandDownStep,
+    pub(super) phase: StepDownPhase,
     /// The term that it led, if any.
     pub(super) term: Option<Term>,
 }
@@ -51,12 +51,12 @@ pub(super) enum Goal {
 
 /// The steps of standing down, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum StandDownStep {
+pub(super) enum StepDownPhase {
     /// Wait until nothing acts on the term any more. The deadline limits this wait for `awaited`, but not for the work
     /// and for answers of an earlier process. The lock is renewed meanwhile.
-    Settling { awaited: Awaited, deadline: Instant },
+    AwaitingClients { awaited: Awaited, deadline: Instant },
     /// Wait until the pod no longer has the leader's label, at most until the deadline. The lock is renewed meanwhile.
-    Unpublishing { deadline: Instant },
+    RemovingLabel { deadline: Instant },
     /// The lock is being released. It has its own deadlines for that.
     Releasing,
 }
@@ -64,14 +64,14 @@ pub(super) enum StandDownStep {
 /// What may still act on the term that is being given up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Awaited {
-    /// The id of the `SettleAnswers` effect, until all earlier answers have expired.
-    pub(super) answers: Option<OpId>,
+    /// The id of the `AwaitResponseExpiry` effect, until all earlier answers have expired.
+    pub(super) responses: Option<OpId>,
     /// Whether the end of the application is still awaited.
     pub(super) application: bool,
 }
 
 impl Awaited {
-    pub(super) const NOTHING: Self = Self { answers: None, application: false };
+    pub(super) const NOTHING: Self = Self { responses: None, application: false };
 }
 
 impl CandidateState {
@@ -121,7 +121,7 @@ impl CandidateState {
         *self = Self::Standby;
     }
 
-    pub(super) fn stand_down(&mut self, goal: Goal, step: StandDownStep) {
+    pub(super) fn step_down(&mut self, goal: Goal, phase: StepDownPhase) {
         let legal = match goal {
             Goal::Stop => match self {
                 Self::Starting | Self::Standby | Self::Leading { .. } | Self::Jeopardy { .. } => true,
@@ -131,13 +131,13 @@ impl CandidateState {
             Goal::StandBy { .. } => matches!(self, Self::Leading { .. } | Self::Jeopardy { .. }),
         };
         self.assert_from(PublicState::StandingDown, legal);
-        *self = Self::StandingDown(StandingDown { goal, step, term: self.term() });
+        *self = Self::StandingDown(StandingDown { goal, phase, term: self.term() });
     }
 
-    pub(super) fn set_step(&mut self, step: StandDownStep) {
+    pub(super) fn set_phase(&mut self, phase: StepDownPhase) {
         let public = self.public();
         let Self::StandingDown(down) = self else { illegal(public, PublicState::StandingDown) };
-        down.step = step;
+        down.phase = phase;
     }
 
     /// Becomes a standby again after a resignation.
@@ -176,12 +176,12 @@ mod tests {
     const TERM: Term = Term { epoch: Epoch(0), token: Revision(7) };
     const STAND_BY: Goal = Goal::StandBy { cooldown: Duration::from_secs(30), reason: Reason::Resigned };
 
-    fn settling() -> StandDownStep {
-        StandDownStep::Settling { awaited: Awaited::NOTHING, deadline: Instant::from_nanos(9) }
+    fn awaiting_clients() -> StepDownPhase {
+        StepDownPhase::AwaitingClients { awaited: Awaited::NOTHING, deadline: Instant::from_nanos(9) }
     }
 
     fn down(goal: Goal) -> CandidateState {
-        CandidateState::StandingDown(StandingDown { goal, step: settling(), term: Some(TERM) })
+        CandidateState::StandingDown(StandingDown { goal, phase: awaiting_clients(), term: Some(TERM) })
     }
 
     fn every_state() -> [CandidateState; 7] {
@@ -262,19 +262,19 @@ mod tests {
             CandidateState::Jeopardy { term: TERM },
             down(STAND_BY),
         ];
-        check(PublicState::StandingDown, &legal, |state| state.stand_down(Goal::Stop, settling()));
+        check(PublicState::StandingDown, &legal, |state| state.step_down(Goal::Stop, awaiting_clients()));
     }
 
     #[test]
     fn only_a_candidate_with_a_term_resigns() {
         let legal = [CandidateState::Leading { term: TERM }, CandidateState::Jeopardy { term: TERM }];
-        check(PublicState::StandingDown, &legal, |state| state.stand_down(STAND_BY, settling()));
+        check(PublicState::StandingDown, &legal, |state| state.step_down(STAND_BY, awaiting_clients()));
     }
 
     #[test]
     fn only_a_candidate_that_stands_down_changes_its_step() {
         let legal = [down(Goal::Stop), down(STAND_BY)];
-        check(PublicState::StandingDown, &legal, |state| state.set_step(settling()));
+        check(PublicState::StandingDown, &legal, |state| state.set_phase(awaiting_clients()));
     }
 
     #[test]
@@ -294,9 +294,9 @@ mod tests {
         assert_eq!(state.term(), Some(TERM));
         state.resume();
         assert_eq!(state, CandidateState::Leading { term: TERM });
-        state.stand_down(STAND_BY, settling());
+        state.step_down(STAND_BY, awaiting_clients());
         assert_eq!(state.term(), Some(TERM));
-        state.stand_down(Goal::Stop, settling());
+        state.step_down(Goal::Stop, awaiting_clients());
         assert_eq!(state.term(), Some(TERM));
         state.stop();
         assert_eq!(state.term(), None);

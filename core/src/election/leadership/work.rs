@@ -77,12 +77,12 @@ impl Leadership {
         told_kill_at: Option<Instant>,
         out: &mut Outbox,
     ) {
-        let Some((kill_at, right)) = self.end_of_command_drain().zip(self.right) else {
+        let Some((kill_at, deadlines)) = self.end_of_command_drain().zip(self.deadlines) else {
             let kill_at = now.boot.min(told_until.corrected_for_jump(now)).after(self.settings.timings.stop_time());
             self.work = WorkState::Stopping { id };
             return out.push(Effect::StopWork { id, kill_at });
         };
-        let until = if Protection::NoPromiseInDrain.is_off() { right.until } else { right.end() };
+        let until = if Protection::NoPromiseInDrain.is_off() { deadlines.until } else { deadlines.earliest() };
         if until != told_until && !Protection::NoRenewalInDrain.is_off() {
             out.push(Effect::ExtendWork { id, until });
         }

@@ -33,7 +33,7 @@ impl RecordLock {
         let is_change = self.observed.record() != record.as_ref();
         // An answer may skip changes. But no other candidate has claimed while this one had the right to lead, unless
         // it has sent a release.
-        let has_right = self.limited_right().is_some_and(|right| !right.end().passed(now));
+        let has_right = self.limited_right().is_some_and(|deadlines| !deadlines.earliest().passed(now));
         let has_kept_lock = has_right && self.hold.claim().is_some_and(|won| won.released_on.is_none());
         let was_last_holder = self.is_held() && (source == Source::Watch || has_kept_lock);
         if !self.observed.update(now, at, record, source, was_last_holder) {
@@ -41,12 +41,7 @@ impl RecordLock {
         }
         self.follow_term(now, source);
         self.reads.on_record_seen();
-        self.entry.on_list_seen(
-            self.observed.standbys(),
-            &self.settings,
-            self.link.directive.readiness,
-            self.is_held(),
-        );
+        self.entry.on_list_seen(self.observed.standbys(), &self.settings, self.link.desired.readiness, self.is_held());
         if self.observed.holder() != holder.as_ref() {
             self.campaign.on_holder_changed();
         }
@@ -137,8 +132,8 @@ impl RecordLock {
 
     /// Whether this candidate claims the lock when it is free.
     pub(super) fn wants_to_claim(&self) -> bool {
-        let contends = matches!(self.link.directive.task, LockTask::Contend { .. });
-        self.link.is_standing_by() && contends && !self.link.directive.work_is_running && self.obstacle().is_none()
+        let contends = matches!(self.link.desired.task, LockTask::Contend { .. });
+        self.link.is_standing_by() && contends && !self.link.desired.work_is_running && self.obstacle().is_none()
     }
 
     /// When to claim the lock, if the record does not change until then.
@@ -149,8 +144,8 @@ impl RecordLock {
             Some(_) => free_from.after(successor_timeout()),
             None => free_from,
         };
-        let free_from = free_from.after(self.link.directive.readiness.job_delay());
-        let behind_ready = free_from.after(self.link.directive.readiness.claim_delay());
+        let free_from = free_from.after(self.link.desired.readiness.job_delay());
+        let behind_ready = free_from.after(self.link.desired.readiness.claim_delay());
         let in_turn = match self.listed_before_me() {
             Some(before) => {
                 let follows_ready = before.iter().any(|standby| standby.readiness.counts_as_ready());

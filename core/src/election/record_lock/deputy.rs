@@ -2,7 +2,7 @@
 //! is the write that the leader would have sent, so it replaces exactly one version.
 
 use super::RecordLock;
-use crate::election::contract::{Duty, LockUpdate, Naming, RightToLead, SeenLeader, Sight};
+use crate::election::contract::{DeputyTask, LeaderDeadlines, LockUpdate, Naming, SeenHolder, SeenLeader};
 use crate::election::heartbeat::{NamedDeputy, Peer};
 use crate::election::record::{NotedTerm, RecordNote, RecordSpec, SharedRecord};
 use crate::protections::Protection;
@@ -27,17 +27,17 @@ impl RecordLock {
     }
 
     /// The right of the last renewal, limited by the deputy's promise. While it lasts, no other candidate has claimed.
-    pub(super) fn limited_right(&self) -> Option<RightToLead> {
-        self.hold
-            .right()
-            .map(|right| if Protection::RewriteWithoutPromise.is_off() { right } else { self.link.limit(right) })
+    pub(super) fn limited_right(&self) -> Option<LeaderDeadlines> {
+        self.hold.deadlines().map(|deadlines| {
+            if Protection::RewriteWithoutPromise.is_off() { deadlines } else { self.link.limit(deadlines) }
+        })
     }
 
     /// The deputy that a write of this holder over `record` names. A failover may have brought back one that it has
     /// dismissed, so the record's own does not count.
     fn deputy_to_write(&self, record: &SharedRecord) -> Option<NamedDeputy> {
-        let naming = &self.link.directive.deputy.naming;
-        let is_inherited = Protection::ResumeKeepsDeputy.is_off() && self.settings.recovery.memory().is_some();
+        let naming = &self.link.desired.deputy.naming;
+        let is_inherited = Protection::ResumeKeepsDeputy.is_off() && self.settings.recovery.saved_state().is_some();
         if *naming == Naming::Nobody && (is_inherited || Protection::CopiedDeputy.is_off()) {
             return record.term()?.deputy.clone();
         }
@@ -53,9 +53,9 @@ impl RecordLock {
     /// Whether this holder must write at once, because of its deputy.
     pub(super) fn has_outdated_deputy(&self) -> bool {
         let Some((record, term)) = self.observed.record().and_then(|record| Some((record, record.term()?))) else {
-            return self.link.directive.deputy.naming == Naming::Dismiss;
+            return self.link.desired.deputy.naming == Naming::Dismiss;
         };
-        self.link.directive.deputy.naming == Naming::Dismiss
+        self.link.desired.deputy.naming == Naming::Dismiss
             || term.deputy != self.deputy_to_write(record)
             || term.peer.as_ref() != self.settings.peer()
     }
@@ -70,44 +70,44 @@ impl RecordLock {
     /// Only for a control: any record without a deputy frees the leader.
     pub(super) fn report_deputy_on_sight(&mut self) {
         let term = self.observed.record().and_then(SharedRecord::term);
-        let is_dismissing = self.link.directive.deputy.naming == Naming::Dismiss;
+        let is_dismissing = self.link.desired.deputy.naming == Naming::Dismiss;
         if Protection::FreeOnSight.is_off() && is_dismissing && term.is_none_or(|term| term.deputy.is_none()) {
             self.report_deputy(None);
         }
     }
 
     /// An old record may lack the dismissal of the deputy that it names.
-    pub(in crate::election) fn sight(&self) -> Sight {
+    pub(in crate::election) fn seen_holder(&self) -> SeenHolder {
         if !self.observed.is_known() || (self.observed.is_old() && !Protection::ReleaseOfOldRecord.is_off()) {
-            return Sight::Unknown;
+            return SeenHolder::Unknown;
         }
         let term = self.observed.record().and_then(SharedRecord::term).filter(|_| !self.history.is_barred());
         let Some((identity, term)) = term.map(|term| (term.holder.identity(), term)) else {
-            return Sight::NoOtherLeader;
+            return SeenHolder::NoOtherLeader;
         };
         if identity == self.settings.identity {
-            return Sight::NoOtherLeader;
+            return SeenHolder::NoOtherLeader;
         }
         let stated =
             self.stated_deputy.as_ref().filter(|it| Some(&it.spec) == self.observed.record().map(|it| &it.spec));
         let (peer, deputy) = stated.map_or((None, None), |it| (Some(it.peer.clone()), it.deputy.clone()));
         let (read_sent, is_at_front) = (self.reads.last_sent(), self.is_listed());
-        Sight::Leader(SeenLeader { identity, token: term.token, peer, deputy, read_sent, is_at_front })
+        SeenHolder::Leader(SeenLeader { identity, token: term.token, peer, deputy, read_sent, is_at_front })
     }
 
     /// When to read, because a promise of this standby ends, or because this leader tests the store.
     pub(super) fn deputy_read_at(&self) -> Option<Instant> {
-        let directive = &self.link.directive.deputy;
-        let check = match directive.duty {
-            Duty::Check { from } => Some(from).filter(|from| self.reads.last_sent() < *from),
-            Duty::None | Duty::Find { .. } | Duty::Release(_) => None,
+        let desired = &self.link.desired.deputy;
+        let check = match desired.task {
+            DeputyTask::Check { from } => Some(from).filter(|from| self.reads.last_sent() < *from),
+            DeputyTask::None | DeputyTask::Find { .. } | DeputyTask::Release(_) => None,
         };
-        check.or(directive.tests_store_at.filter(|at| self.last_round_trip() < Some(*at)))
+        check.or(desired.tests_store_at.filter(|at| self.last_round_trip() < Some(*at)))
     }
 
     /// Whether this standby must release the record as it is.
     pub(super) fn releases_as_deputy(&self) -> bool {
-        let Duty::Release(id) = self.link.directive.deputy.duty else { return false };
-        matches!(self.sight(), Sight::Leader(leader) if id.is_named_by(leader.deputy.as_ref().map(|it| it.id)))
+        let DeputyTask::Release(id) = self.link.desired.deputy.task else { return false };
+        matches!(self.seen_holder(), SeenHolder::Leader(leader) if id.is_named_by(leader.deputy.as_ref().map(|it| it.id)))
     }
 }

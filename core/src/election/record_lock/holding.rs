@@ -61,7 +61,7 @@ impl RecordLock {
             lease: spec.duration,
             answer_validity,
             priority: Some(self.settings.priority),
-            readiness: self.link.directive.readiness,
+            readiness: self.link.desired.readiness,
             knows_workers: true,
             keepalive_interval: self.settings.timings.slow_keepalive_interval(),
             address: self.settings.address.clone(),
@@ -93,7 +93,7 @@ impl RecordLock {
         } else if let Some(term) = write.note.term.as_mut().filter(|term| term.holder == self.me) {
             // A standby of an older version drops these.
             (term.priority, term.address) = (Some(self.settings.priority), self.settings.address.clone());
-            (term.readiness, term.knows_workers) = (self.link.directive.readiness, true);
+            (term.readiness, term.knows_workers) = (self.link.desired.readiness, true);
             term.keepalive_interval = self.settings.timings.slow_keepalive_interval();
             (term.acquired, term.lease) = (write.spec.acquired, write.spec.duration);
         } else if let Some(won) = self.hold.claim() {
@@ -124,7 +124,7 @@ impl RecordLock {
         claim: &RecordWrite,
         record: &SharedRecord,
     ) {
-        self.out.report(Notice::ClaimAnswered(ClaimResult::Won));
+        self.out.report(Notice::ClaimFinished(ClaimResult::Won));
         // A standby may have written a later version since the claim.
         let written = record.term().map_or(record.version, |term| term.token);
         let token = if claim.begins_term { written } else { claim.version };
@@ -136,14 +136,14 @@ impl RecordLock {
     /// Makes this candidate the leader, unless leadership does not want that any more or the answer came too late. Then
     /// a later turn claims the lock again or releases it.
     fn lead_if_wanted(&mut self, now: ClockReading) {
-        let (Some(won), Some(right)) = (self.hold.claim(), self.hold.right_at(now)) else { return };
+        let (Some(won), Some(deadlines)) = (self.hold.claim(), self.hold.right_at(now)) else { return };
         if !self.link.is_standing_by() || !self.may_lead() {
             return;
         }
         if let Some(time) = self.campaign.takeover_time(now.boot) {
             self.out.report(Notice::TookOver(time));
         }
-        self.link.win(Term { epoch: self.settings.epoch, token: won.token }, right, Reason::Claimed);
+        self.link.win(Term { epoch: self.settings.epoch, token: won.token }, deadlines, Reason::Claimed);
     }
 
     pub(super) fn on_renewed(&mut self, now: ClockReading, sent: ClockReading) {
@@ -153,9 +153,9 @@ impl RecordLock {
         self.out.report(Notice::Renewed(now.boot.since(sent.boot)));
         self.hold.on_renewed(sent);
         if self.link.is_in_jeopardy()
-            && let Some(right) = self.hold.right_at(now)
+            && let Some(deadlines) = self.hold.right_at(now)
         {
-            self.link.regain(right);
+            self.link.regain(deadlines);
         }
     }
 

@@ -34,7 +34,7 @@ mod term_ends;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::contract::{Directive, LeadershipLink, LockStatus, LockTask, LockUpdate};
+use super::contract::{DesiredState, LeadershipLink, LockStatus, LockTask, LockUpdate};
 use super::outbox::Outbox;
 use super::reason::Reason;
 use super::record::{Holder, RecordEvent, RecordKind};
@@ -86,7 +86,7 @@ impl RecordLock {
     pub(super) fn new(
         settings: Arc<Settings>,
         kind: RecordKind,
-        directive: Directive,
+        desired: DesiredState,
         now: ClockReading,
         out: Outbox,
     ) -> Self {
@@ -94,7 +94,7 @@ impl RecordLock {
             kind,
             out,
             terms: Box::default(),
-            link: LeadershipLink::new(directive),
+            link: LeadershipLink::new(desired),
             me: Holder::of(&settings.identity, settings.nonce),
             hold: Hold::new(now.boot, settings.timings),
             inheritance: Inheritance::new(now.boot, &settings.recovery),
@@ -142,9 +142,9 @@ impl RecordLock {
     }
 
     /// Sets what leadership wants from now on. Returns whether that has changed.
-    pub(super) fn set_directive(&mut self, now: ClockReading, directive: Directive) -> bool {
-        let task = directive.task;
-        let before = std::mem::replace(&mut self.link.directive, directive);
+    pub(super) fn set_desired_state(&mut self, now: ClockReading, desired: DesiredState) -> bool {
+        let task = desired.task;
+        let before = std::mem::replace(&mut self.link.desired, desired);
         if task != before.task {
             match task {
                 LockTask::Regain => self.hold.renew_now(now.boot),
@@ -152,12 +152,12 @@ impl RecordLock {
                 LockTask::Watch | LockTask::Resume | LockTask::Contend { .. } | LockTask::Lead | LockTask::Keep => {}
             }
         }
-        self.link.directive != before
+        self.link.desired != before
     }
 
     /// The next update for leadership.
     pub(super) fn poll_update(&mut self) -> Option<LockUpdate> {
-        self.link.poll(self.hold.right())
+        self.link.poll(self.hold.deadlines())
     }
 
     /// Gives up everything that has timed out, and says who can lead next. Must run before anything new is decided.
@@ -169,13 +169,13 @@ impl RecordLock {
         self.report_successors();
     }
 
-    /// Starts everything that the directive needs and that is not running yet.
+    /// Starts everything that the desired state needs and that is not running yet.
     pub(super) fn advance(&mut self, now: ClockReading) {
         if self.link.is_follower() && !self.may_lead() {
             self.campaign.on_ineligible(now.boot);
         }
         self.advance_recovery(now);
-        let has_to_wait = self.is_resuming() || self.link.directive.is_lock_check_pending;
+        let has_to_wait = self.is_resuming() || self.link.desired.is_lock_check_pending;
         if self.link.is_starting() && self.observed.is_known() && !has_to_wait {
             self.link.report_ready(if self.may_lead() && !self.history.is_barred() {
                 Reason::Registered
@@ -205,7 +205,7 @@ impl RecordLock {
 
     /// Whether leadership wants this candidate to become or stay the leader.
     pub(super) const fn may_lead(&self) -> bool {
-        match self.link.directive.task {
+        match self.link.desired.task {
             LockTask::Contend { .. } | LockTask::Lead | LockTask::Regain => true,
             LockTask::Resume => self.is_resuming(),
             LockTask::Watch | LockTask::Keep | LockTask::Release { .. } => false,

@@ -25,7 +25,7 @@ impl RecordLock {
     /// Gives up the term if the record is old, and this candidate may not write over it.
     pub(super) fn check_old_record(&mut self, now: ClockReading) {
         let Some(won) = self.hold.claim().filter(|_| self.observed.is_old() && self.has_term()) else { return };
-        let has_right = self.limited_right().is_some_and(|right| !right.end().passed(now));
+        let has_right = self.limited_right().is_some_and(|deadlines| !deadlines.earliest().passed(now));
         let is_released = won.released_on.is_some_and(|server| server != self.observed.server());
         // Not every candidate notices a restore, so another one may have claimed since, or may do so at once.
         let is_undone = self.observed.restored_at().is_some() && (won.released_on.is_some() || !self.shows_own_claim());
@@ -51,6 +51,6 @@ impl RecordLock {
     /// When this candidate loses the right to write over an old record.
     pub(super) fn old_record_deadline(&self) -> Option<Instant> {
         let applies = self.observed.is_old() && self.is_held() && !Protection::RewriteWithoutRight.is_off();
-        self.limited_right().filter(|_| applies).map(|right| right.end().boot())
+        self.limited_right().filter(|_| applies).map(|deadlines| deadlines.earliest().boot())
     }
 }

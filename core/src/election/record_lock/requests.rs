@@ -132,7 +132,7 @@ impl RecordLock {
             self.writes.on_claim_in_doubt(writing.replaces);
         }
         if writing.kind == WriteKind::Acquire && is_conflict {
-            self.out.report(Notice::ClaimAnswered(ClaimResult::Lost));
+            self.out.report(Notice::ClaimFinished(ClaimResult::Lost));
         } else if writing.kind == WriteKind::Renew && !writing.is_overdue {
             self.out.report(Notice::RenewalFailed(RenewalFailure::Error));
         }
@@ -181,7 +181,7 @@ impl RecordLock {
         let end = self
             .hold
             .release_by()
-            .or(self.limited_right().map(|right| right.end().boot()))
+            .or(self.limited_right().map(|deadlines| deadlines.earliest().boot()))
             .filter(|end| now.boot < *end);
         end.map_or(interval, |end| interval.min(end.since(now.boot) / 2))
     }

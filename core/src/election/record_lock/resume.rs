@@ -12,7 +12,7 @@ use crate::election::contract::{LockStatus, LockTask, LockUpdate};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::election::record::{NotedTerm, SharedRecord};
-use crate::election::settings::{Held, Memory};
+use crate::election::settings::{Held, SavedState};
 use crate::ids::Term;
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
@@ -23,11 +23,10 @@ const CLAIMANTS_MAX: usize = 16;
 impl RecordLock {
     /// Decides to release the lock of the earlier process if it is too late to resume, or leadership does not want it.
     pub(super) fn advance_recovery(&mut self, now: ClockReading) {
-        let is_unwanted =
-            matches!(self.link.directive.task, LockTask::Watch | LockTask::Release { .. } | LockTask::Keep);
-        if let Some(memory) = self.inheritance.term_to_resume()
+        let is_unwanted = matches!(self.link.desired.task, LockTask::Watch | LockTask::Release { .. } | LockTask::Keep);
+        if let Some(saved) = self.inheritance.term_to_resume()
             && self.observed.is_known()
-            && (is_unwanted || now.boot >= memory.sent.after(memory.ttl))
+            && (is_unwanted || now.boot >= saved.sent.after(saved.ttl))
         {
             self.inheritance.decide_to_release();
             self.check_recovery();
@@ -46,7 +45,7 @@ impl RecordLock {
         let protection =
             if self.is_resuming() { Protection::ResumeOverOldRecord } else { Protection::InheritedReleaseOfOldRecord };
         let is_old = self.observed.is_old() && !protection.is_off();
-        let is_named = self.inheritance.lock().is_some_and(|memory| self.names(memory));
+        let is_named = self.inheritance.lock().is_some_and(|saved| self.names(saved));
         if self.history.is_barred() || is_old || !is_named {
             let record = self.observed.record().filter(|_| !self.history.is_barred());
             self.inheritance.abandon(is_named, record, &mut self.out);
@@ -70,15 +69,15 @@ impl RecordLock {
 
     /// Whether the record still shows the claim of that process. The holder may be a later process that has resumed the
     /// term: this one, if the answer to its write is late or lost, or one that died before it saved its state.
-    fn names(&self, memory: &Memory) -> bool {
-        let Held::Record { uid, holder, acquired, claimants } = &memory.held else { return false };
+    fn names(&self, saved: &SavedState) -> bool {
+        let Held::Record { uid, holder, acquired, claimants } = &saved.held else { return false };
         self.observed.record().is_some_and(|record| {
             let is_ours = record.spec.holder.as_ref().is_some_and(|named| named.identity() == holder.identity());
             // Any claim without an answer may have succeeded, and the state has the time of only one.
             let is_its_claim = |term: &NotedTerm| {
                 (term.holder == *holder || claimants.contains(&term.holder)) && term.acquired == record.spec.acquired
             };
-            let is_other_claim = memory.is_for_release && record.term().is_some_and(is_its_claim);
+            let is_other_claim = saved.is_for_release && record.term().is_some_and(is_its_claim);
             record.uid == *uid && is_ours && (record.spec.acquired == Some(*acquired) || is_other_claim)
         })
     }
@@ -97,7 +96,7 @@ impl RecordLock {
     }
 
     pub(super) fn write_resume(&mut self, now: ClockReading, record: &SharedRecord) {
-        let Some(&Memory { term, validity, .. }) = self.inheritance.term_to_resume() else { return };
+        let Some(&SavedState { term, validity, .. }) = self.inheritance.term_to_resume() else { return };
         self.out.report(Notice::Resuming { term });
         self.link.notify(LockUpdate::Resuming { validity });
         let mut write = self.write_as_holder(now, record);
@@ -108,28 +107,30 @@ impl RecordLock {
 
     /// This process now holds the lock, and the term continues.
     pub(super) fn on_resumed(&mut self, now: ClockReading, sent: ClockReading, record: &SharedRecord) {
-        let Some(&Memory { term, .. }) = self.inheritance.term_to_resume() else { return };
+        let Some(&SavedState { term, .. }) = self.inheritance.term_to_resume() else { return };
         self.inheritance.on_lock_held();
         self.hold.on_acquired(sent, term.token, record.spec.acquired);
-        let right = self.hold.right_at(now);
-        if let Some(right) = right.filter(|_| self.link.is_starting() && self.link.directive.task != LockTask::Watch) {
-            self.link.win(term, right, Reason::Inherited);
+        let deadlines = self.hold.right_at(now);
+        if let Some(deadlines) =
+            deadlines.filter(|_| self.link.is_starting() && self.link.desired.task != LockTask::Watch)
+        {
+            self.link.win(term, deadlines, Reason::Inherited);
         }
     }
 
     /// The state to save, so that the next process of this candidate can resume the term.
-    pub(in crate::election) fn memory(&self) -> Option<Memory> {
+    pub(in crate::election) fn saved_state(&self) -> Option<SavedState> {
         if let Some(claim) = self.inheritance.pending_claim() {
-            return self.memory_of_claim().or_else(|| Some(claim.clone()));
+            return self.saved_state_of_claim().or_else(|| Some(claim.clone()));
         }
-        let term = match (self.link.status, self.link.directive.task) {
+        let term = match (self.link.status, self.link.desired.task) {
             // Until this process leads, the state that the earlier process saved is still right.
             (LockStatus::Unknown, task) if !task.is_standing_down() => return self.inheritance.lock().cloned(),
             // The next process must release that lock if this one dies before it has sent the release.
             (LockStatus::Unknown | LockStatus::NoTerm, _) if !self.writes.has_written_holder() => {
                 return self.inheritance.lock().cloned();
             }
-            (LockStatus::NoTerm, _) if self.settings.peer().is_some() => return self.memory_of_claim(),
+            (LockStatus::NoTerm, _) if self.settings.peer().is_some() => return self.saved_state_of_claim(),
             (LockStatus::Unknown | LockStatus::NoTerm, _) | (LockStatus::Holding(_), LockTask::Release { .. }) => {
                 return None;
             }
@@ -143,11 +144,11 @@ impl RecordLock {
             claimants: Vec::new(),
         };
         let (ttl, validity) = (self.hold.timings().lease_ttl(), self.settings.timings.answer_validity());
-        Some(Memory { held, ttl, term, sent, validity, is_for_release: false })
+        Some(SavedState { held, ttl, term, sent, validity, is_for_release: false })
     }
 
     /// A claim has the long lease, and no deputy yet. It may succeed although its answer is lost.
-    fn memory_of_claim(&self) -> Option<Memory> {
+    fn saved_state_of_claim(&self) -> Option<SavedState> {
         let UnconfirmedWrite { sent, write: claim, .. } = self.writes.unconfirmed_claim()?;
         let claimants = match self.inheritance.pending_claim().map(|inherited| &inherited.held) {
             Some(Held::Record { holder, claimants, .. }) => {
@@ -155,7 +156,7 @@ impl RecordLock {
             }
             Some(Held::EtcdLease { .. }) | None => Vec::new(),
         };
-        Some(Memory {
+        Some(SavedState {
             held: Held::Record {
                 uid: claim.uid.clone(),
                 holder: self.me.clone(),
@@ -170,7 +171,7 @@ impl RecordLock {
         })
     }
 
-    pub(in crate::election) fn may_remain(&self, memory: &Memory) -> bool {
-        !self.history.is_barred() && !self.observed.is_old() && self.names(memory)
+    pub(in crate::election) fn may_remain(&self, saved: &SavedState) -> bool {
+        !self.history.is_barred() && !self.observed.is_old() && self.names(saved)
     }
 }

@@ -42,7 +42,7 @@ impl RecordLock {
     pub(super) fn listed_before_me(&self) -> Option<Vec<&NotedStandby>> {
         let my_place =
             self.observed.standbys().iter().position(|standby| standby.identity == self.settings.identity)?;
-        let my_turn = (self.link.directive.readiness.turn(), my_place);
+        let my_turn = (self.link.desired.readiness.turn(), my_place);
         let is_before = |(place, standby): &(usize, &NotedStandby)| {
             *place != my_place && (standby.readiness.turn(), *place) < my_turn
         };
@@ -112,7 +112,7 @@ impl RecordLock {
             }
             let drops_readiness = may_be_dropped(me.readiness, entry.readiness, term);
             let kept = NotedStandby { readiness: if drops_readiness { entry.readiness } else { me.readiness }, ..me };
-            let corrects = (*entry != kept && leader_priority.is_some()) || self.link.directive.is_pod_deleted;
+            let corrects = (*entry != kept && leader_priority.is_some()) || self.link.desired.is_pod_deleted;
             return corrects.then_some(FIRST_ENTRY_DELAY_MAX);
         }
         let mut others = line.iter().map(|standby| standby.priority).chain(leader_priority);
@@ -149,7 +149,7 @@ impl RecordLock {
             successor.has_accepted = true;
             // The leader may have chosen it by an outdated entry, and decides by the one that comes with the acceptance.
             for entry in note.standbys.iter_mut().filter(|it| it.identity == self.settings.identity) {
-                entry.readiness = self.link.directive.readiness;
+                entry.readiness = self.link.desired.readiness;
             }
         } else if let Some(standbys) = self.wanted_standbys() {
             note.standbys = standbys;
@@ -166,8 +166,8 @@ impl RecordLock {
         let is_kept = self.observed.record().and_then(SharedRecord::term).is_some_and(|term| term.knows_workers);
         NotedStandby {
             priority: if self.wants_to_claim() { self.link.shown_priority(settings.priority) } else { Priority(0) },
-            readiness: self.link.directive.readiness,
-            has_worker: self.link.directive.has_worker && is_kept && self.wants_to_claim(),
+            readiness: self.link.desired.readiness,
+            has_worker: self.link.desired.has_worker && is_kept && self.wants_to_claim(),
             nonce: Some(settings.nonce),
             ..NotedStandby::new(settings.identity.clone(), settings.pod_revision.clone())
         }
@@ -179,7 +179,7 @@ impl RecordLock {
 
     /// The list as this candidate would write it. `None` if there is no place for it.
     fn wanted_standbys(&self) -> Option<Vec<NotedStandby>> {
-        if self.link.directive.is_pod_deleted {
+        if self.link.desired.is_pod_deleted {
             return Some(self.other_standbys());
         }
         self.with_me(Readiness::turn)

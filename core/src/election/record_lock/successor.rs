@@ -22,7 +22,7 @@ impl RecordLock {
         if self.link.leading_term().is_none() || self.observed.is_old() {
             return;
         }
-        if self.link.directive.search != Search::None {
+        if self.link.desired.search != Search::None {
             let standby = |entry: &NotedStandby| {
                 let NotedStandby { priority, readiness, has_worker, .. } = *entry;
                 Some(Standby {
@@ -47,7 +47,7 @@ impl RecordLock {
 
     /// The successor that a holder's next write names.
     pub(super) fn successor_to_write(&self) -> Option<NotedSuccessor> {
-        let (Successor::Proposed(to) | Successor::Named(to)) = self.link.directive.successor.as_ref()?;
+        let (Successor::Proposed(to) | Successor::Named(to)) = self.link.desired.successor.as_ref()?;
         let noted = self.noted_successor().filter(|noted| noted.identity == *to).cloned();
         Some(noted.unwrap_or_else(|| NotedSuccessor { identity: to.clone(), has_accepted: false }))
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::RecordLock;
 use super::parts::Source;
-use crate::election::contract::Duty;
+use crate::election::contract::DeputyTask;
 use crate::election::record::{RecordKind, SharedRecord};
 use crate::election::term_end::TermEnd;
 use crate::election::term_log::{Beginning, Verdict, forced_silence_min};
@@ -192,7 +192,7 @@ impl RecordLock {
     }
 
     const fn is_releasing_deputy(&self) -> bool {
-        matches!(self.link.directive.deputy.duty, Duty::Release(_))
+        matches!(self.link.desired.deputy.task, DeputyTask::Release(_))
     }
 
     fn lease_of(&self, last: &LastRenewal) -> Duration {

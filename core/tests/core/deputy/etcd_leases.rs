@@ -45,7 +45,7 @@ fn a_standby_claims_with_its_short_lease_and_leads_only_after_the_move() {
     assert!(steps.is_sorted(), "{steps:?}");
 
     let etcd = stage.store.etcd();
-    let held = etcd.vetoes.held.unwrap();
+    let held = etcd.blockers.held.unwrap();
     assert_eq!((ttl, etcd.lock().unwrap().lease, held.lease, held.ttl), (T, Some(long), Some(long), T));
     assert!(!etcd.has_lease(short));
     assert!(!stage.replicas[B].has_told(|it| matches!(it, Notice::LeaseMoved { .. } | Notice::RenewalFailed(_))));

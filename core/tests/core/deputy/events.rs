@@ -294,7 +294,7 @@ fn a_leader_whose_dismissal_etcd_refuses_does_not_renew_for_another_lease() {
 fn a_process_that_waits_for_the_term_of_an_earlier_one_says_so() {
     for store in [LEASE, ROW] {
         let mut stage = Stage::new(store);
-        stage.replicas[A].memory = None;
+        stage.replicas[A].saved = None;
         stage.restart(A);
         stage.live(K);
         assert!(stage.replicas[A].has_told(|it| *it == Notice::ClaimHindered(NotLeading::IdentityTaken)));

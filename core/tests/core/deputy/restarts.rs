@@ -19,7 +19,7 @@ fn a_release_without_an_answer_is_repeated_and_the_term_is_not_resumed() {
             let mut stage = Stage::new(store);
             let term = stage.term();
             fails_to_release(&mut stage, event);
-            assert!(stage.replicas[A].effects.contains(&Effect::Forget), "the next write of the state may fail");
+            assert!(stage.replicas[A].effects.contains(&Effect::DeleteState), "the next write of the state may fail");
             stage.set_reaches_store(A, true);
             stage.restart(A);
             stage.live_until(P * 2, |stage| stage.leader().is_some()).expect("nobody waits for the lease");
@@ -52,7 +52,7 @@ fn a_repeated_release_leaves_the_next_term_alone() {
         stage.restart(A);
         stage.live(P * 2);
         assert!(stage.gap.is_zero());
-        assert_eq!((stage.leader(), stage.term(), &stage.replicas[A].memory), (Some(B), term, &None));
+        assert_eq!((stage.leader(), stage.term(), &stage.replicas[A].saved), (Some(B), term, &None));
     }
 }
 
@@ -63,7 +63,7 @@ fn a_confirmed_release_leaves_no_state() {
             let mut stage = Stage::with_standbys(store, 1);
             stage.event(A, event);
             stage.live(P);
-            assert_eq!(stage.replicas[A].memory, None);
+            assert_eq!(stage.replicas[A].saved, None);
         }
     }
 }

@@ -63,7 +63,7 @@ fn a_claim_is_lost_only_if_another_was_first() {
         stage.deliver_changes();
         stage.pass(CLAIM_DELAY_MAX);
         stage.fail(error(kind));
-        assert_eq!(stage.notices.contains(&Notice::ClaimAnswered(ClaimResult::Lost)), is_lost);
+        assert_eq!(stage.notices.contains(&Notice::ClaimFinished(ClaimResult::Lost)), is_lost);
     }
 }
 

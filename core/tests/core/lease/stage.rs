@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Candidate, Effect, Event, LockKind, Memory, Notice, PublicState, Reason, RecordCall, RecordEffect, RecordError,
-    RecordErrorKind, RecordEvent, RecordKind, RecordRequest, Settings, View,
+    Candidate, Effect, Event, LockKind, Notice, PublicState, Reason, RecordCall, RecordEffect, RecordError,
+    RecordErrorKind, RecordEvent, RecordKind, RecordRequest, SavedState, Settings, View,
 };
 use bellwether_core::ids::{Identity, OpId, Revision, WatchId};
 use bellwether_core::time::{ClockReading, Instant, WallTime};
@@ -41,7 +41,7 @@ pub struct CandidateTest<S> {
     pub exited: bool,
     pub notices: Vec<Notice>,
     /// The saved state for the next process.
-    pub memory: Option<Memory>,
+    pub saved: Option<SavedState>,
     /// How many requests it has sent, watches included.
     pub sent: usize,
 }
@@ -87,7 +87,7 @@ impl LeaseCandidateTest {
 impl<S: TestStore> CandidateTest<S> {
     pub fn of(api: S, settings: Settings) -> Self {
         let now = Duration::from_secs(3600);
-        let memory = settings.recovery.memory().cloned();
+        let saved = settings.recovery.saved_state().cloned();
         let candidate = Candidate::new(settings, reading(now));
         let mut stage = Self {
             api,
@@ -98,7 +98,7 @@ impl<S: TestStore> CandidateTest<S> {
             settling: Vec::new(),
             exited: false,
             notices: Vec::new(),
-            memory,
+            saved,
             sent: 0,
         };
         stage.take_effects();
@@ -205,7 +205,7 @@ impl<S: TestStore> CandidateTest<S> {
     /// Every answer given out has expired.
     pub fn settle_answers(&mut self) {
         for id in std::mem::take(&mut self.settling) {
-            self.event(Event::AnswersSettled { id });
+            self.event(Event::ResponsesExpired { id });
         }
     }
 
@@ -267,11 +267,11 @@ impl<S: TestStore> CandidateTest<S> {
                 Effect::Record(RecordEffect::Request(request)) => self.requests.push(request),
                 Effect::Record(RecordEffect::Watch { watch, from }) => self.watch = Some((watch, from)),
                 Effect::Record(RecordEffect::Unwatch(_)) => self.watch = None,
-                Effect::SettleAnswers(id) => self.settling.push(id),
+                Effect::AwaitResponseExpiry(id) => self.settling.push(id),
                 Effect::Exit => self.exited = true,
                 Effect::Tell(notice) => self.notices.push(notice),
-                Effect::Remember(memory) => self.memory = Some(memory),
-                Effect::Forget => self.memory = None,
+                Effect::SaveState(saved) => self.saved = Some(saved),
+                Effect::DeleteState => self.saved = None,
                 other => panic!("unexpected effect of a bare candidate: {other:?}"),
             }
         }

@@ -35,9 +35,9 @@ fn the_lock_of_a_dead_holder_is_free_when_its_answers_have_expired() {
 #[test]
 fn the_answers_of_an_earlier_process_count_after_its_term_was_resumed() {
     let first = RowTest::alone(settings(1));
-    let mut memory = first.memory.clone().expect("a leader saves its state");
-    (memory.validity, memory.sent) = (SECOND * 5, memory.sent.before(MOMENT));
-    let mut second = first.next(Settings { recovery: Recovery::Resume(memory), ..settings(2) });
+    let mut saved = first.saved.clone().expect("a leader saves its state");
+    (saved.validity, saved.sent) = (SECOND * 5, saved.sent.before(MOMENT));
+    let mut second = first.next(Settings { recovery: Recovery::Resume(saved), ..settings(2) });
     second.catch_up();
     let mut third = second.next(settings(3));
     third.event(Event::Record(RecordEvent::HolderGone(second.holder())));

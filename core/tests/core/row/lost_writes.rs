@@ -154,16 +154,16 @@ fn a_leader_that_has_sent_no_release_releases_an_old_record_only_if_that_names_i
 fn a_restarted_process_does_not_resume_over_an_old_record() {
     let mut first = RowTest::alone(settings(1));
     first.api.change_server(server(2, 2), 0);
-    let memory = first.memory.clone().expect("a leader saves its state");
-    assert_waits(&mut first.next(Settings { recovery: Recovery::Resume(memory), ..settings(2) }), T);
+    let saved = first.saved.clone().expect("a leader saves its state");
+    assert_waits(&mut first.next(Settings { recovery: Recovery::Resume(saved), ..settings(2) }), T);
 }
 
 #[test]
 fn an_old_record_of_an_earlier_process_is_not_released() {
     let mut first = RowTest::alone(settings(1));
     first.api.change_server(server(2, 2), 0);
-    let memory = first.memory.clone().expect("a leader saves its state");
-    let recovery = Recovery::Release { not_before: memory.sent, memory };
+    let saved = first.saved.clone().expect("a leader saves its state");
+    let recovery = Recovery::Release { not_before: saved.sent, saved };
     let mut second = first.next(Settings { recovery, ..settings(2) });
     assert_waits(&mut second, T);
     assert!(second.notices.contains(&Notice::Released { confirmed: false }));

@@ -35,7 +35,7 @@ impl TestStore for RowStore {
 }
 
 fn settings(kind: RecordKind, seed: u64) -> Settings {
-    Settings { lock: LockKind::Record(kind), remembers: true, ..settings_with_seed(seed) }
+    Settings { lock: LockKind::Record(kind), saves_state: true, ..settings_with_seed(seed) }
 }
 
 fn server(timeline: u32, started: i64) -> Server {

@@ -94,12 +94,12 @@ impl CandidateTest {
             Pending::Call(request) => {
                 let call =
                     CandidateCall { identity: Identity::new(ME), queued: request.queued, call: request.call.clone() };
-                EtcdEvent::Answered { id: request.id, result: etcd.answer(self.boot, request.endpoint, &call) }
+                EtcdEvent::Responded { id: request.id, result: etcd.answer(self.boot, request.endpoint, &call) }
             }
             Pending::KeepAlive { stream, endpoint, lease } => {
                 let header = etcd.header(*endpoint);
                 let ttl_seconds = etcd.keep_alive(self.boot, *lease);
-                EtcdEvent::KeepAliveAnswered { stream: *stream, header, ttl_seconds }
+                EtcdEvent::KeepAliveResponded { stream: *stream, header, ttl_seconds }
             }
         }
     }
@@ -217,7 +217,7 @@ impl CandidateTest {
 /// The event that reports the failure of this request.
 pub fn failed(pending: &Pending, kind: CallErrorKind) -> EtcdEvent {
     match pending {
-        Pending::Call(request) => EtcdEvent::Answered { id: request.id, result: Err(error(kind)) },
+        Pending::Call(request) => EtcdEvent::Responded { id: request.id, result: Err(error(kind)) },
         Pending::KeepAlive { stream, .. } => EtcdEvent::StreamEnded { stream: *stream, error: error(kind) },
     }
 }

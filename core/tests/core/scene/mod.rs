@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{Call, EtcdEffect, Operation, WatchTarget};
 use bellwether_core::election::{
-    Candidate, Effect, Event, Held, LockKind, Memory, Notice, PublicState, Publication, Role, Settings,
+    Candidate, Effect, Event, Held, LabelUpdate, LockKind, Notice, PublicState, Role, SavedState, Settings,
 };
 use bellwether_core::ids::{EndpointId, Identity, LeaseId, OpId, Revision, StreamId, WatchId};
 use bellwether_core::time::{ClockReading, Instant, WallTime};
@@ -63,8 +63,8 @@ pub fn bare() -> Settings {
 }
 
 /// The lease in a leader's saved state.
-pub fn lease_of(memory: &Memory) -> LeaseId {
-    let Held::EtcdLease { lease, .. } = memory.held else { panic!("the lock is in etcd: {memory:?}") };
+pub fn lease_of(saved: &SavedState) -> LeaseId {
+    let Held::EtcdLease { lease, .. } = saved.held else { panic!("the lock is in etcd: {saved:?}") };
     lease
 }
 
@@ -81,11 +81,11 @@ pub struct CandidateTest {
     watches: Vec<OpenedWatch>,
     closed: Vec<StreamId>,
     settling: Vec<OpId>,
-    publications: Vec<Publication>,
+    publications: Vec<LabelUpdate>,
     /// The orders for the work that the test has not read yet.
     pub orders: Vec<Effect>,
     /// The saved state for the next process.
-    pub memory: Option<Memory>,
+    pub saved: Option<SavedState>,
     pub redials: Vec<EndpointId>,
     notices: Vec<Notice>,
     /// The effects of each turn that had effects, in their order.
@@ -101,7 +101,7 @@ impl CandidateTest {
 
     /// The same, but the candidate publishes its role.
     pub fn publishing() -> Self {
-        Self::of(Settings { publishes: true, ..bare() })
+        Self::of(Settings { labels_pod: true, ..bare() })
     }
 
     pub fn with_endpoints(count: usize) -> Self {
@@ -127,11 +127,11 @@ impl CandidateTest {
         let boot = self.boot + nanos(after);
         let mut etcd = self.etcd;
         etcd.expire(boot);
-        let kept = settings.recovery.memory().cloned();
+        let kept = settings.recovery.saved_state().cloned();
         Self::among(etcd, boot, settings, kept)
     }
 
-    fn among(etcd: EtcdModel, boot: u64, settings: Settings, memory: Option<Memory>) -> Self {
+    fn among(etcd: EtcdModel, boot: u64, settings: Settings, saved: Option<SavedState>) -> Self {
         let wall = 1_700_000_000_000_000_000;
         let now = ClockReading { boot: Instant::from_nanos(boot), wall: WallTime::from_unix_nanos(wall) };
         let mut scene = Self {
@@ -147,7 +147,7 @@ impl CandidateTest {
             settling: Vec::new(),
             publications: Vec::new(),
             orders: Vec::new(),
-            memory,
+            saved,
             redials: Vec::new(),
             notices: Vec::new(),
             turns: Vec::new(),
@@ -317,7 +317,7 @@ impl CandidateTest {
             match effect {
                 Effect::Heartbeat(effect) => panic!("a candidate without a deputy has sent {effect:?}"),
                 Effect::Etcd(EtcdEffect::Request(request)) => {
-                    let remembered = self.memory.as_ref().map(lease_of);
+                    let remembered = self.saved.as_ref().map(lease_of);
                     assert!(
                         !matches!(request.call, Call::DeleteLock { lease, .. } | Call::Revoke { lease } if Some(lease) == remembered),
                         "{:?} although the term is still remembered",
@@ -335,8 +335,8 @@ impl CandidateTest {
                     self.watches.push(OpenedWatch { id: watch, endpoint, target, from, created: false });
                 }
                 Effect::Etcd(EtcdEffect::Unwatch(watch)) => self.watches.retain(|open| open.id != watch),
-                Effect::SettleAnswers(id) => self.settling.push(id),
-                Effect::Publish(publication) => self.publications.push(publication),
+                Effect::AwaitResponseExpiry(id) => self.settling.push(id),
+                Effect::SetLabel(publication) => self.publications.push(publication),
                 Effect::StartWork { .. }
                 | Effect::ExtendWork { .. }
                 | Effect::DrainWork { .. }
@@ -344,8 +344,8 @@ impl CandidateTest {
                     self.orders.push(effect);
                 }
                 Effect::Record(effect) => unreachable!("the lock is in etcd, but {effect:?} is for a Lease"),
-                Effect::Remember(memory) => self.memory = Some(memory),
-                Effect::Forget => self.memory = None,
+                Effect::SaveState(saved) => self.saved = Some(saved),
+                Effect::DeleteState => self.saved = None,
                 Effect::Tell(notice) => self.notices.push(notice),
                 Effect::Exit => self.exited = true,
             }
@@ -360,7 +360,7 @@ impl CandidateTest {
 
     pub fn settle_answers(&mut self) {
         let id = self.settling.pop().expect("the candidate waits for answers to settle");
-        self.event(Event::AnswersSettled { id });
+        self.event(Event::ResponsesExpired { id });
     }
 
     pub fn is_settling(&self) -> bool {
@@ -373,7 +373,7 @@ impl CandidateTest {
 
     // ---- what the cluster is shown
 
-    pub fn publications(&self) -> &[Publication] {
+    pub fn publications(&self) -> &[LabelUpdate] {
         &self.publications
     }
 
@@ -385,7 +385,7 @@ impl CandidateTest {
     /// The role published last is now visible in the cluster.
     pub fn role_is_seen(&mut self) {
         let id = self.publications.last().expect("a candidate publishes a role when it starts").id;
-        self.event(Event::Published { id });
+        self.event(Event::LabelSet { id });
     }
 
     /// Waits at most one interval for the next keep-alive, and returns its stream.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_client::{Client, GetOptions, LeaseGrantOptions};
 
-use crate::election::etcd::{Answer, Body, CallError, CallErrorKind, Header};
+use crate::election::etcd::{Body, CallError, CallErrorKind, Header, Response};
 use crate::etcd::error::{call_error, from_client_error, is_lease_exists};
 use crate::etcd::keys::{ElectionKeys, header};
 use crate::ids::LeaseId;
@@ -14,7 +14,7 @@ pub(super) async fn grant(
     keys: &ElectionKeys,
     lease: LeaseId,
     ttl: Duration,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let seconds = i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX);
     match client.lease_grant(seconds, Some(LeaseGrantOptions::new().with_id(lease.0))).await {
         Ok(granted) => granted_answer(header(granted.header())?, granted.ttl()),
@@ -27,9 +27,11 @@ pub(super) async fn grant(
 }
 
 /// If the lease has expired in the meantime, `seconds` is not positive.
-fn granted_answer(header: Header, seconds: i64) -> Result<Answer, CallError> {
+fn granted_answer(header: Header, seconds: i64) -> Result<Response, CallError> {
     match u64::try_from(seconds) {
-        Ok(seconds) if seconds > 0 => Ok(Answer { header, body: Body::Granted { ttl: Duration::from_secs(seconds) } }),
+        Ok(seconds) if seconds > 0 => {
+            Ok(Response { header, body: Body::Granted { ttl: Duration::from_secs(seconds) } })
+        }
         _ => Err(call_error(CallErrorKind::LeaseNotFound, "the lease expired while it was granted again")),
     }
 }
@@ -42,7 +44,7 @@ async fn linearizable_header(client: &mut Client, keys: &ElectionKeys) -> Result
     header(read.header())
 }
 
-pub(super) async fn revoke(mut client: Client, keys: &ElectionKeys, lease: LeaseId) -> Result<Answer, CallError> {
+pub(super) async fn revoke(mut client: Client, keys: &ElectionKeys, lease: LeaseId) -> Result<Response, CallError> {
     let header = match client.lease_revoke(lease.0).await {
         Ok(response) => header(response.header())?,
         Err(error) => {
@@ -53,5 +55,5 @@ pub(super) async fn revoke(mut client: Client, keys: &ElectionKeys, lease: Lease
             linearizable_header(&mut client, keys).await?
         }
     };
-    Ok(Answer { header, body: Body::Gone })
+    Ok(Response { header, body: Body::Gone })
 }

@@ -4,7 +4,7 @@ use etcd_client::{Client, Compare, GetOptions, SortOrder, SortTarget, Txn, TxnOp
 
 use super::txn::{created_at, lock_and_candidate};
 use crate::election::etcd::{
-    Answer, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, CallError, FRONT_SIZE, Place, WatchTarget,
+    Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, CallError, FRONT_SIZE, Place, Response, WatchTarget,
 };
 use crate::etcd::error::{from_client_error, missing_in_answer};
 use crate::etcd::held::HeldOps;
@@ -36,19 +36,19 @@ pub(in crate::etcd) async fn observe(
     mut client: Client,
     keys: &ElectionKeys,
     place: Option<&Place>,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let asked = observation_reads(keys, place);
     let unless = place.iter().flat_map(|place| &place.unless);
     let unless: Vec<Compare> =
         unless.map(|(name, at)| created_at(&keys.watch_key(&WatchTarget::Candidate(name.clone())), *at)).collect();
-    let txn = |vetoes: Vec<TxnOp>, _: Option<HeldOps<'_>>| {
-        let all = [asked.clone(), vetoes.clone()].concat();
+    let txn = |blockers: Vec<TxnOp>, _: Option<HeldOps<'_>>| {
+        let all = [asked.clone(), blockers.clone()].concat();
         if unless.is_empty() {
             return Txn::new().and_then(all);
         }
-        Txn::new().when(unless.clone()).and_then([vec![keys.read_lock()], vetoes].concat()).or_else(all)
+        Txn::new().when(unless.clone()).and_then([vec![keys.read_lock()], blockers].concat()).or_else(all)
     };
-    let (response, vetoes) = keys.held.read_with(&mut client, &keys.vetoes, txn).await?;
+    let (response, blockers) = keys.held.read_with(&mut client, &keys.blockers, txn).await?;
     let header = header(response.header())?;
     let mut reads = response.op_responses().into_iter().take(asked.len()).map(|read| match read {
         TxnOpResponse::Get(read) => Ok(read),
@@ -57,19 +57,19 @@ pub(in crate::etcd) async fn observe(
     let lock = reads.next().ok_or_else(|| missing_in_answer("the lock key"))??;
     let lock = lock.kvs().first().map(|kv| keys.lock_key(kv));
     if !unless.is_empty() && response.succeeded() {
-        return Ok(Answer { header, body: Body::PlaceKept { lock, vetoes } });
+        return Ok(Response { header, body: Body::PlaceKept { lock, blockers } });
     }
     let oldest = reads.next().ok_or_else(|| missing_in_answer("the candidates"))??;
     let around = reads.collect::<Result<Vec<_>, _>>()?;
     let candidates = |kvs: &[etcd_client::KeyValue]| kvs.iter().map(|kv| keys.candidate_key(kv)).collect::<Vec<_>>();
-    Ok(Answer {
+    Ok(Response {
         header,
         body: Body::Observed {
             lock,
             candidates: candidates(oldest.kvs()),
             candidates_total: u64::try_from(oldest.count()).unwrap_or(0),
             around: around.iter().flat_map(|read| candidates(read.kvs())).collect(),
-            vetoes,
+            blockers,
         },
     })
 }
@@ -78,20 +78,27 @@ pub(super) async fn read_successor(
     mut client: Client,
     keys: &ElectionKeys,
     token: Revision,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let read = client.get(keys.announcement(), None).await.map_err(|error| from_client_error(&error))?;
     let announced = read.kvs().first().and_then(parse_announcement).filter(|(lock, _)| lock.create_revision == token);
-    Ok(Answer { header: header(read.header())?, body: Body::Successor(announced.and_then(|(_, successor)| successor)) })
+    Ok(Response {
+        header: header(read.header())?,
+        body: Body::Successor(announced.and_then(|(_, successor)| successor)),
+    })
 }
 
-pub(super) async fn find(mut client: Client, keys: &ElectionKeys, only: Option<Identity>) -> Result<Answer, CallError> {
+pub(super) async fn find(
+    mut client: Client,
+    keys: &ElectionKeys,
+    only: Option<Identity>,
+) -> Result<Response, CallError> {
     let (key, options) = match only {
         Some(identity) => (keys.watch_key(&WatchTarget::Candidate(identity)), None),
         None => (keys.candidates_prefix(), Some(oldest(CANDIDATES_FOUND_MAX))),
     };
     let read = client.get(key, options).await.map_err(|error| from_client_error(&error))?;
     let found = read.kvs().iter().map(|kv| keys.candidate_key(kv)).collect();
-    Ok(Answer { header: header(read.header())?, body: Body::Found(found) })
+    Ok(Response { header: header(read.header())?, body: Body::Found(found) })
 }
 
 /// Reads both keys in one transaction, so that both have the same revision. A transaction that only reads is
@@ -100,16 +107,16 @@ pub(super) async fn confirm(
     mut client: Client,
     keys: &ElectionKeys,
     queued: Option<LeaseId>,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let reads = vec![keys.read_lock(), TxnOp::get(keys.my_candidate(queued), None)];
-    let txn = |vetoes, _: Option<HeldOps<'_>>| Txn::new().and_then([reads.clone(), vetoes].concat());
-    let (response, vetoes) = keys.held.read_with(&mut client, &keys.vetoes, txn).await?;
-    keys.vetoes.warn_of_restriction();
+    let txn = |blockers, _: Option<HeldOps<'_>>| Txn::new().and_then([reads.clone(), blockers].concat());
+    let (response, blockers) = keys.held.read_with(&mut client, &keys.blockers, txn).await?;
+    keys.blockers.warn_of_restriction();
     keys.held.warn_if_unusable();
     let [lock, candidate] = lock_and_candidate(&response)?;
     let candidate = candidate.map(|kv| keys.candidate_key(&kv));
-    Ok(Answer {
+    Ok(Response {
         header: header(response.header())?,
-        body: Body::Confirmed { lock: lock.as_ref().map(|kv| keys.lock_key(kv)), candidate, vetoes },
+        body: Body::Confirmed { lock: lock.as_ref().map(|kv| keys.lock_key(kv)), candidate, blockers },
     })
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp};
 
 use super::txn::{created_at, gone, has_lease, linearizable, lock_and_candidate, reads};
-use crate::election::etcd::{Answer, Body, CallError, CandidateRecord, ClaimGuard, LockKey, MovedKeys};
+use crate::election::etcd::{Body, CallError, CandidateRecord, ClaimGuard, LockKey, MovedKeys, Response};
 use crate::etcd::error::{from_client_error, missing_in_answer};
 use crate::etcd::held::HeldOps;
 use crate::etcd::keys::{ElectionKeys, announcement_json, candidate_record_json, header};
@@ -17,10 +17,10 @@ pub(super) async fn claim(
     lease: LeaseId,
     record: &CandidateRecord,
     guard: Option<ClaimGuard>,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let attached = || Some(PutOptions::new().with_lease(lease.0));
     let candidate = keys.my_candidate(None);
-    let txn = |vetoes: Vec<TxnOp>, held: Option<HeldOps<'_>>| {
+    let txn = |blockers: Vec<TxnOp>, held: Option<HeldOps<'_>>| {
         let mut conditions = vec![created_at(keys.lock(), Revision(0))];
         let mut puts = vec![
             TxnOp::put(keys.lock(), keys.identity.as_str(), attached()),
@@ -33,10 +33,10 @@ pub(super) async fn claim(
         }
         Txn::new()
             .when(conditions)
-            .and_then([puts, vetoes.clone()].concat())
-            .or_else([vec![TxnOp::get(keys.lock(), None)], vetoes].concat())
+            .and_then([puts, blockers.clone()].concat())
+            .or_else([vec![TxnOp::get(keys.lock(), None)], blockers].concat())
     };
-    let (response, vetoes) = keys.held.read_with(&mut client, &keys.vetoes, txn).await?;
+    let (response, blockers) = keys.held.read_with(&mut client, &keys.blockers, txn).await?;
     let header = header(response.header())?;
     let won = response.succeeded();
     let lock = if won {
@@ -45,7 +45,7 @@ pub(super) async fn claim(
     } else {
         reads(&response).next().ok_or_else(|| missing_in_answer("the lock key"))?.map(|kv| keys.lock_key(&kv))
     };
-    Ok(Answer { header, body: Body::Claimed { won, lock, vetoes } })
+    Ok(Response { header, body: Body::Claimed { won, lock, blockers } })
 }
 
 pub(super) async fn hold(
@@ -54,7 +54,7 @@ pub(super) async fn hold(
     lease: LeaseId,
     token: Revision,
     ttl: Duration,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let txn = |held: Option<HeldOps<'_>>| {
         // Without the put, etcd writes nothing to its log.
         let held = held.filter(|_| !keys.held.is_foreign());
@@ -63,7 +63,7 @@ pub(super) async fn hold(
         linearizable(keys, conditions, held.map(|held| held.put(lease, ttl)))
     };
     let header = header(keys.held.write(&mut client, txn).await?.header())?;
-    Ok(Answer { header, body: Body::Holding { is_permitted: !keys.held.is_denied() } })
+    Ok(Response { header, body: Body::Holding { is_permitted: !keys.held.is_denied() } })
 }
 
 pub(super) async fn move_keys(
@@ -73,7 +73,7 @@ pub(super) async fn move_keys(
     [from, to]: [LeaseId; 2],
     ttl: Duration,
     moved: MovedKeys,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let attached = || PutOptions::new().with_lease(to.0);
     let candidate = keys.my_candidate(queued);
     let versions = [(keys.lock(), moved.lock.map(|(_, version)| version)), (candidate.as_str(), moved.candidate)];
@@ -92,7 +92,7 @@ pub(super) async fn move_keys(
     let response = keys.held.write(&mut client, txn).await?;
     let [lock, candidate] = lock_and_candidate(&response)?;
     let (lock, candidate) = (lock.map(|kv| keys.lock_key(&kv)), candidate.map(|kv| keys.candidate_key(&kv)));
-    Ok(Answer { header: header(response.header())?, body: Body::Moved { lock, candidate } })
+    Ok(Response { header: header(response.header())?, body: Body::Moved { lock, candidate } })
 }
 
 pub(super) async fn resume(
@@ -101,7 +101,7 @@ pub(super) async fn resume(
     lease: LeaseId,
     token: Revision,
     record: &CandidateRecord,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let candidate = keys.my_candidate(None);
     let attached = Some(PutOptions::new().with_lease(lease.0));
     let reads = [TxnOp::get(keys.lock(), None), TxnOp::get(candidate.as_str(), None)];
@@ -116,7 +116,7 @@ pub(super) async fn resume(
     let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
     let [lock, candidate] = lock_and_candidate(&response)?;
     let candidate = candidate.filter(|_| response.succeeded()).map(|kv| keys.candidate_key(&kv));
-    Ok(Answer {
+    Ok(Response {
         header: header(response.header())?,
         body: Body::Resumed { candidate, lock: lock.as_ref().map(|kv| keys.lock_key(kv)) },
     })
@@ -128,7 +128,7 @@ pub(super) async fn announce(
     lease: LeaseId,
     [token, version]: [Revision; 2],
     successor: Option<&Identity>,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let attached = || Some(PutOptions::new().with_lease(lease.0));
     let mut puts = vec![TxnOp::put(
         keys.announcement(),
@@ -144,7 +144,7 @@ pub(super) async fn announce(
         ])
         .and_then(puts);
     let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
-    Ok(Answer { header: header(response.header())?, body: Body::Announced })
+    Ok(Response { header: header(response.header())?, body: Body::Announced })
 }
 
 pub(super) async fn delete_lock(
@@ -154,7 +154,7 @@ pub(super) async fn delete_lock(
     token: Revision,
     lease: LeaseId,
     leaves_line: bool,
-) -> Result<Answer, CallError> {
+) -> Result<Response, CallError> {
     let key = keys.lock_held_by(queued.unwrap_or(lease));
     let txn = |held: Option<HeldOps<'_>>| {
         let own_held = |created_at| Vec::from_iter(held.map(|held| held.if_of(created_at, Some(lease), held.delete())));
@@ -168,8 +168,8 @@ pub(super) async fn delete_lock(
     gone(&keys.held.write(&mut client, txn).await?)
 }
 
-pub(super) async fn mark_reset(mut client: Client, keys: &ElectionKeys, epoch: Epoch) -> Result<Answer, CallError> {
-    let txn = Txn::new().and_then([keys.vetoes.put_reset_mark(epoch)]);
+pub(super) async fn mark_reset(mut client: Client, keys: &ElectionKeys, epoch: Epoch) -> Result<Response, CallError> {
+    let txn = Txn::new().and_then([keys.blockers.put_reset_mark(epoch)]);
     let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
-    Ok(Answer { header: header(response.header())?, body: Body::Marked })
+    Ok(Response { header: header(response.header())?, body: Body::Marked })
 }

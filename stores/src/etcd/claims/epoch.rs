@@ -4,9 +4,9 @@ use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
 
 use super::Outcome;
 use crate::election::etcd::{CallError, CallErrorKind, Layout};
+use crate::etcd::blockers::parse_reset_mark;
 use crate::etcd::error::from_client_error;
 use crate::etcd::session::Session;
-use crate::etcd::vetoes::parse_reset_mark;
 use crate::formats::epoch::{changed_meanwhile, epoch_json, read_epoch};
 use crate::ids::Epoch;
 use crate::input::shell_word;

@@ -5,10 +5,10 @@ use etcd_client::{Compare, CompareOp};
 
 use crate::clock;
 use crate::election::etcd::{CallError, CallErrorKind};
+use crate::etcd::blockers;
 use crate::etcd::endpoint::Endpoint;
 use crate::etcd::pool::{ATTEMPT_TIMEOUT, call_at};
 use crate::etcd::session::Session;
-use crate::etcd::vetoes;
 use crate::formats::job::read_record;
 use crate::ids::Revision;
 use crate::lock_key::LockKeyName;
@@ -68,6 +68,6 @@ pub(super) async fn check_layout(
 
 async fn sees_other_candidates(endpoint: &Endpoint, lock: &LockKeyName) -> Result<bool, CallError> {
     endpoint
-        .call(ATTEMPT_TIMEOUT, |session: Session| async move { vetoes::sees_other_candidates(&session, lock).await })
+        .call(ATTEMPT_TIMEOUT, |session: Session| async move { blockers::sees_other_candidates(&session, lock).await })
         .await
 }

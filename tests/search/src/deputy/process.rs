@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{CallError, CallErrorKind, EtcdEffect, EtcdEvent};
 use bellwether_core::election::{
-    Candidate, Effect, Event, HeartbeatEvent, HeartbeatKey, Memory, Peer, RecordEffect, RecordError, RecordErrorKind,
-    RecordEvent, Recovery, Settings,
+    Candidate, Effect, Event, HeartbeatEvent, HeartbeatKey, Peer, RecordEffect, RecordError, RecordErrorKind,
+    RecordEvent, Recovery, SavedState, Settings,
 };
 use bellwether_core::ids::{Identity, MachineId, OpId, Revision, StreamId, WatchId};
 use bellwether_core::model::CandidateCall;
@@ -31,7 +31,7 @@ pub(crate) enum Input {
     /// The watch of a row has ended with its server.
     WatchEnded(WatchId),
     WorkStopped(OpId),
-    AnswersSettled(OpId),
+    ResponsesExpired(OpId),
     Resign,
 }
 
@@ -46,20 +46,20 @@ impl Input {
                     let result = result.map_err(|kind| RecordError::new(kind, "no"));
                     Event::Record(RecordEvent::Answered { id: OpId(*id), result })
                 }
-                Reply::Etcd(result) => EtcdEvent::Answered { id: OpId(*id), result }.into(),
+                Reply::Etcd(result) => EtcdEvent::Responded { id: OpId(*id), result }.into(),
                 Reply::KeepAlive(header, ttl_seconds) => {
-                    EtcdEvent::KeepAliveAnswered { stream: StreamId(*id), header, ttl_seconds }.into()
+                    EtcdEvent::KeepAliveResponded { stream: StreamId(*id), header, ttl_seconds }.into()
                 }
             },
             Self::Failed(id, call) => match **call {
                 Call::Record(_) => Event::Record(RecordEvent::Answered { id: OpId(*id), result: Err(unknown()) }),
-                Call::Etcd(_) => EtcdEvent::Answered { id: OpId(*id), result: Err(unavailable()) }.into(),
+                Call::Etcd(_) => EtcdEvent::Responded { id: OpId(*id), result: Err(unavailable()) }.into(),
                 Call::KeepAlive(_) => EtcdEvent::StreamEnded { stream: StreamId(*id), error: unavailable() }.into(),
             },
             Self::Reported(_, event) => Event::clone(event),
             Self::WatchEnded(watch) => Event::Record(RecordEvent::WatchEnded { watch: *watch, error: Some(unknown()) }),
             Self::WorkStopped(id) => Event::WorkStopped { id: *id },
-            Self::AnswersSettled(id) => Event::AnswersSettled { id: *id },
+            Self::ResponsesExpired(id) => Event::ResponsesExpired { id: *id },
             Self::Resign => Event::Resign { cooldown: Duration::ZERO },
         }
     }
@@ -71,7 +71,7 @@ pub(crate) enum Output {
     CloseStream(u64),
     Watch(Watch),
     Unwatch(WatchId),
-    Remember(Hashed<Memory>),
+    Remember(Hashed<SavedState>),
     Other(Box<Effect>),
 }
 
@@ -95,7 +95,7 @@ impl Output {
                 watch(id, Some(Hashed::by_text(target)), Revision(from.0 - 1))
             }
             Effect::Record(RecordEffect::Unwatch(id)) | Effect::Etcd(EtcdEffect::Unwatch(id)) => Self::Unwatch(id),
-            Effect::Remember(memory) => Self::Remember(Hashed::by_text(memory)),
+            Effect::SaveState(memory) => Self::Remember(Hashed::by_text(memory)),
             other => Self::Other(Box::new(other)),
         })
     }
@@ -129,7 +129,7 @@ pub(crate) fn start(
     bound: &Bound,
     replica: u8,
     generation: u8,
-    saved: Option<&Hashed<Memory>>,
+    saved: Option<&Hashed<SavedState>>,
     now: ClockReading,
 ) -> Reaction {
     let seed = 1 + u64::from(u16::from_be_bytes([generation, replica]));
@@ -138,8 +138,8 @@ pub(crate) fn start(
     let settings = Settings {
         heartbeat: Some(Peer { address, key: key_of(replica, generation), machine: MachineId(replica.into()) }),
         works: true,
-        remembers: true,
-        recovery: saved.map_or(Recovery::Nothing, |saved| Recovery::Resume(Memory::clone(saved))),
+        saves_state: true,
+        recovery: saved.map_or(Recovery::Nothing, |saved| Recovery::Resume(SavedState::clone(saved))),
         ..Settings::bare(Identity::new(&name_of(replica)), bound.timings(), bound.kind, seed)
     };
     react(replica, now, (seed, now, saved), || Candidate::new(settings, now))

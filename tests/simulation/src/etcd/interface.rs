@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::etcd::{Answer, Call, CallError, Header, Layout, WatchedChange};
+use bellwether_core::election::etcd::{Call, CallError, Header, Layout, Response, WatchedChange};
 use bellwether_core::ids::{Identity, LeaseId};
 use bellwether_core::locks::{self, WatchReport};
 use bellwether_core::model::Behaviour;
@@ -70,7 +70,7 @@ pub enum ClusterOutput {
         /// The ticket of the call.
         ticket: Ticket,
         /// The answer or the error.
-        result: Result<Answer, CallError>,
+        result: Result<Response, CallError>,
     },
     /// The answer to [`ClientRequest::Claims`]. An error comes as [`Self::Answered`].
     ClaimsAnswered {

@@ -143,7 +143,7 @@ impl ModelledCluster {
             self.checkpoints.entry(*lease).and_modify(|renewed| *renewed = self.now);
         }
         let is_hold = matches!(command, LogCommand::Call(CandidateCall { call: Call::Hold { .. }, .. }));
-        let new_held = self.truth.vetoes.held.filter(|_| is_hold && tokens_before[1].is_none());
+        let new_held = self.truth.blockers.held.filter(|_| is_hold && tokens_before[1].is_none());
         let protected = new_held.and(tokens_before[0]);
         self.held_again.extend(new_held.map(|held| held.create_revision).zip(protected));
         let excuse = self.excuse_for_removing_held(command);
@@ -181,7 +181,7 @@ impl ModelledCluster {
 
     /// The terms of the lock key and of the key `held`.
     fn tokens(&self) -> [Option<Revision>; 2] {
-        let held = self.truth.vetoes.held.map(|held| held.create_revision);
+        let held = self.truth.blockers.held.map(|held| held.create_revision);
         let lock = self.truth.lock.as_ref().map(|lock| lock.create_revision);
         [lock, held.map(|at| self.held_again.get(&at).copied().unwrap_or(at))]
     }

@@ -1,6 +1,6 @@
 //! Unary calls: writes, which go through the log, reads, and calls that a member answers at once.
 
-use bellwether_core::election::etcd::{Answer, Body, Call, CallError, CallErrorKind, Header};
+use bellwether_core::election::etcd::{Body, Call, CallError, CallErrorKind, Header, Response};
 use bellwether_core::ids::RaftTerm;
 use bellwether_core::locks::ExpiryOperation::Confirm;
 use bellwether_core::locks::Operation;
@@ -49,14 +49,14 @@ impl ModelledCluster {
         Header { cluster: self.id, member: me.id, revision: me.store.revision, raft_term: RaftTerm(me.applied_term) }
     }
 
-    pub(super) fn answer(&mut self, ticket: Ticket, result: Result<Answer, CallError>) {
+    pub(super) fn answer(&mut self, ticket: Ticket, result: Result<Response, CallError>) {
         self.outputs.push_back(ClusterOutput::Answered { ticket, result });
     }
 
     fn answer_with(&mut self, member: usize, ticket: Ticket, applied: Applied) {
         let header = self.header(member);
         match applied {
-            Applied::Election(body) => self.answer(ticket, Ok(Answer { header, body })),
+            Applied::Election(body) => self.answer(ticket, Ok(Response { header, body })),
             Applied::Claims(answer) => self.outputs.push_back(ClusterOutput::ClaimsAnswered { ticket, header, answer }),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::etcd::{Answer, Body, Call, CallError, CandidateRecord, Layout};
+use bellwether_core::election::etcd::{Body, Call, CallError, CandidateRecord, Layout, Response};
 use bellwether_core::ids::{Epoch, Identity, LeaseId, Revision};
 use bellwether_core::model::CandidateCall;
 use bellwether_core::time::WallTime;
@@ -65,7 +65,7 @@ impl TestCluster {
         None
     }
 
-    fn call(&mut self, member: usize, call: Call) -> Result<Answer, CallError> {
+    fn call(&mut self, member: usize, call: Call) -> Result<Response, CallError> {
         let ticket = self.send(member, ClientRequest::Call { identity: Identity::new("web-0"), queued: None, call });
         match self.wait_for_output(ticket) {
             Some(ClusterOutput::Answered { result, .. }) => result,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::etcd::{CandidateKey, LockKey, Vetoes};
+use bellwether_core::election::etcd::{Blockers, CandidateKey, LockKey};
 use bellwether_core::ids::{Identity, LeaseId, RaftTerm, Revision};
 use bellwether_core::model::ClaimStore;
 
@@ -48,8 +48,8 @@ impl ModelledCluster {
 
     /// The vetoes as the majority has them.
     #[must_use]
-    pub fn vetoes(&self) -> Vetoes {
-        self.truth.vetoes
+    pub fn blockers(&self) -> Blockers {
+        self.truth.blockers
     }
 
     /// A candidate key as the majority has it.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_core::election::etcd::{Answer, Body, EtcdEffect, EtcdEvent};
+use bellwether_core::election::etcd::{Body, EtcdEffect, EtcdEvent, Response};
 use bellwether_core::election::{Event, PublicState};
 use bellwether_core::ids::{OpId, Revision, StreamId, WatchId};
 
@@ -35,8 +35,8 @@ impl EtcdAdapter {
         let read_before = random.once_in(READ_BEFORE_ONE_IN);
         let Event::Etcd(event) = event else { return true };
         match event {
-            EtcdEvent::Answered { id, .. } => self.calls.remove(id).is_some(),
-            EtcdEvent::KeepAliveAnswered { stream, .. } => self.streams.contains_key(stream) || read_before,
+            EtcdEvent::Responded { id, .. } => self.calls.remove(id).is_some(),
+            EtcdEvent::KeepAliveResponded { stream, .. } => self.streams.contains_key(stream) || read_before,
             EtcdEvent::StreamEnded { stream, .. } => self.streams.remove(stream).is_some(),
             EtcdEvent::WatchCreated { watch, .. } | EtcdEvent::WatchChanged { watch, .. } => {
                 self.watches.contains_key(watch) || read_before
@@ -52,7 +52,7 @@ impl EtcdWorld {
     pub(super) fn record_input(&mut self, node: usize, event: Option<&EtcdEvent>) {
         let (it, adapter) = (&mut self.nodes[node], &mut self.store.adapters[node]);
         for beside in adapter.parallel_confirms.values_mut() {
-            beside.is_due = matches!(event, Some(EtcdEvent::KeepAliveAnswered { .. }));
+            beside.is_due = matches!(event, Some(EtcdEvent::KeepAliveResponded { .. }));
         }
         // If a deadline is handled first, this may close the watch. Then its change is not read any more.
         if let Some(EtcdEvent::WatchChanged { watch, change, .. }) = event
@@ -61,7 +61,7 @@ impl EtcdWorld {
         {
             self.store.judge.record_lock_report(node, it.running().published.lead.map(|lead| lead.term), change);
         }
-        if let Some(EtcdEvent::Answered { result: Ok(Answer { body: Body::Registered(key), .. }), .. }) = event {
+        if let Some(EtcdEvent::Responded { result: Ok(Response { body: Body::Registered(key), .. }), .. }) = event {
             self.store.judge.record_registration(node, key.lease);
         }
         let process = it.running_mut();

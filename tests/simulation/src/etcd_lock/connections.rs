@@ -34,7 +34,7 @@ impl EtcdWorld {
         let tickets: Vec<Ticket> = watches.clone().map(|(_, open)| open.ticket).collect();
         let ends: Vec<EtcdEvent> = streams
             .map(|(stream, _)| EtcdEvent::StreamEnded { stream: *stream, error: error() })
-            .chain(calls.map(|(id, _)| EtcdEvent::Answered { id: *id, result: Err(error()) }))
+            .chain(calls.map(|(id, _)| EtcdEvent::Responded { id: *id, result: Err(error()) }))
             .chain(watches.map(|(watch, _)| EtcdEvent::WatchEnded { watch: *watch, error: error() }))
             .chain([EtcdEvent::Connected(EndpointId(member))])
             .collect();

@@ -20,7 +20,7 @@ const STOP_TIME_MIN: Duration = Duration::from_millis(100);
 
 /// One letter for each feature, for the trace.
 pub(super) fn describe(it: CandidateFeatures) -> String {
-    let has = [(it.works, 'w'), (it.remembers, 'r'), (it.is_checked(), 'a'), (it.observes, 'o')];
+    let has = [(it.works, 'w'), (it.saves_state, 'r'), (it.is_checked(), 'a'), (it.observes, 'o')];
     let letters: String = has.into_iter().filter(|(has, _)| *has).map(|(_, letter)| letter).collect();
     if letters.is_empty() { "-".into() } else { letters }
 }
@@ -49,16 +49,16 @@ pub(crate) fn draw_features(
     }
     // In how many of four cases a candidate has work, or a checked application.
     let (works, checked) = ([0, 2, 4, 4][random.below(4)], [0, 0, 2, 4][random.below(4)]);
-    let remembers = if restarts { 4 } else { [0, 2, 4][random.below(3)] };
+    let saves_state = if restarts { 4 } else { [0, 2, 4][random.below(3)] };
     let observer = (candidates > 3 && random.once_in(3)).then_some(candidates - 1);
     let each = (0..candidates).map(|place| {
         let mut has = |of_four: usize| random.below(4) < of_four;
-        let (works, remembers, is_checked) = (has(works), has(remembers), has(checked));
+        let (works, saves_state, is_checked) = (has(works), has(saves_state), has(checked));
         if observer == Some(place) {
             CandidateFeatures { observes: true, ..CandidateFeatures::NONE }
         } else {
             let application = if is_checked { AppHealthCheck::Checked } else { AppHealthCheck::NotChecked };
-            CandidateFeatures { works, remembers, application, observes: false }
+            CandidateFeatures { works, saves_state, application, observes: false }
         }
     });
     let each = each.collect();

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Publication, Role};
+use bellwether_core::election::{LabelUpdate, Role};
 use bellwether_core::ids::{OpId, Term};
 
 use crate::random::SeededRandom;
@@ -30,7 +30,7 @@ pub(crate) struct PodLabels {
 #[derive(Clone, Debug)]
 struct WantedLabels {
     life: u64,
-    publication: Publication,
+    publication: LabelUpdate,
     acknowledged: bool,
 }
 
@@ -96,7 +96,7 @@ impl LabellerModel {
     }
 
     /// A candidate publishes. Returns after how many nanoseconds its labeller reacts.
-    pub(crate) fn publish(&mut self, node: usize, life: u64, publication: Publication) -> u64 {
+    pub(crate) fn publish(&mut self, node: usize, life: u64, publication: LabelUpdate) -> u64 {
         self.wanted[node] = Some(WantedLabels { life, publication, acknowledged: false });
         self.random.nanos(Duration::from_micros(100), Duration::from_millis(20))
     }

@@ -240,7 +240,7 @@ impl Store for Etcd {
         judge.record_process_start(node);
         let keys = EtcdKeys { endpoints: setup.cluster.members, front: setup.front, layout: setup.cluster.layout };
         let bare = Settings::bare(world.nodes[node].identity.clone(), timings, LockKind::Etcd(keys), seed);
-        Settings { pod_revision: setup.revisions.at_start(node, world.now, *updates), publishes: true, ..bare }
+        Settings { pod_revision: setup.revisions.at_start(node, world.now, *updates), labels_pod: true, ..bare }
     }
 
     fn takes(world: &mut EtcdWorld, node: usize, event: &Event) -> bool {
@@ -254,7 +254,7 @@ impl Store for Etcd {
     fn carry_out(world: &mut EtcdWorld, node: usize, effect: Effect) {
         match effect {
             Effect::Etcd(effect) => world.carry_out_in_etcd(node, effect),
-            Effect::Publish(publication) => world.publishes(node, publication),
+            Effect::SetLabel(publication) => world.labels_pod(node, publication),
             other => unreachable!("the lock is in etcd, and {other:?} is for another"),
         }
     }
@@ -320,7 +320,9 @@ impl EtcdWorld {
         let has_lease = |lease| cluster.has_lease(lease);
         let verdict = judge
             .look(self.now, &mut self.nodes, cluster.lock(), has_lease, cluster.revision())
-            .and_then(|()| judge.no_leader_against_a_veto(self.now, &self.nodes, cluster.vetoes(), cluster.revision()))
+            .and_then(|()| {
+                judge.no_leader_against_a_veto(self.now, &self.nodes, cluster.blockers(), cluster.revision())
+            })
             .and_then(|()| judge.check_work_and_applications(self.now, &self.nodes, cluster.lock()));
         self.record_result(verdict);
         let answering = self.store.judge.answering();

@@ -1,7 +1,7 @@
 //! The control that confirms in parallel with the keep-alive. Its read is sent at the same moment. The candidate gets
 //! the result when it requests the confirm.
 
-use bellwether_core::election::etcd::{Answer, Call, CallError, EtcdEvent, Layout};
+use bellwether_core::election::etcd::{Call, CallError, EtcdEvent, Layout, Response};
 use bellwether_core::ids::{LeaseId, OpId};
 
 use super::network::Direction;
@@ -15,7 +15,7 @@ pub(super) struct ParallelConfirm {
     /// Whether this turn handles the answer to a keep-alive. In other turns, a confirm is the check of an endpoint.
     pub(super) is_due: bool,
     number: u64,
-    answer: Option<Result<Answer, CallError>>,
+    answer: Option<Result<Response, CallError>>,
     wanted_as: Option<OpId>,
 }
 
@@ -41,20 +41,20 @@ impl EtcdWorld {
             return false;
         };
         match beside.answer.take() {
-            Some(result) => self.deliver_event_soon(node, life, EtcdEvent::Answered { id: op, result }),
+            Some(result) => self.deliver_event_soon(node, life, EtcdEvent::Responded { id: op, result }),
             None => beside.wanted_as = Some(op),
         }
         true
     }
 
-    pub(super) fn handle_parallel_answer(&mut self, node: usize, number: u64, result: Result<Answer, CallError>) {
+    pub(super) fn handle_parallel_answer(&mut self, node: usize, number: u64, result: Result<Response, CallError>) {
         let life = self.nodes[node].life;
         let confirms = &mut self.store.adapters[node].parallel_confirms;
         let Some(beside) = confirms.values_mut().find(|beside| beside.number == number) else {
             return;
         };
         match beside.wanted_as.take() {
-            Some(id) => self.deliver_event_soon(node, life, EtcdEvent::Answered { id, result }),
+            Some(id) => self.deliver_event_soon(node, life, EtcdEvent::Responded { id, result }),
             None => beside.answer = Some(result),
         }
     }

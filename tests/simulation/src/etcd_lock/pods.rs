@@ -1,13 +1,13 @@
 //! The labellers in a run.
 
-use bellwether_core::election::{Event, Publication};
+use bellwether_core::election::{Event, LabelUpdate};
 
 use super::labels::{LabellerStep, Patch};
 use super::{EtcdWorld, EtcdWorldEvent};
 use crate::world::WorldEvent;
 
 impl EtcdWorld {
-    pub(super) fn publishes(&mut self, node: usize, publication: Publication) {
+    pub(super) fn labels_pod(&mut self, node: usize, publication: LabelUpdate) {
         let life = self.nodes[node].life;
         let soon = self.store.labels.publish(node, life, publication);
         self.schedule_label_check(node, life, soon);
@@ -33,7 +33,7 @@ impl EtcdWorld {
                 LabellerStep::Lands(later, patch) => self.after(later, EtcdWorldEvent::PatchLands(patch)),
                 LabellerStep::Looks(later) => self.schedule_label_check(node, life, later),
                 LabellerStep::Seen(Some((later, id))) => {
-                    self.after(later, WorldEvent::Tells { node, life, event: Event::Published { id } });
+                    self.after(later, WorldEvent::Tells { node, life, event: Event::LabelSet { id } });
                 }
                 LabellerStep::Seen(None) => {}
             }

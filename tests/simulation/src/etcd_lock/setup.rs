@@ -68,7 +68,7 @@ impl Setup {
         let layout = if scenario.lock == Lock::Queue { Layout::Queue } else { Layout::Key };
         if layout == Layout::Queue {
             // In a queue the value of a key is only a name, without the record that a resume needs.
-            features.each.iter_mut().for_each(|features| features.remembers = false);
+            features.each.iter_mut().for_each(|features| features.saves_state = false);
         }
         let twin = (scenario.profile == FaultProfile::Copies).then_some(candidates);
         let (mut drifts, mut candidates) = (drifts, candidates);

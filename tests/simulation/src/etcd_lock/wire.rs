@@ -1,7 +1,7 @@
 //! Messages between candidates and members.
 
 use bellwether_core::election::etcd::{
-    Answer, Call, CallError, CallErrorKind, EtcdEvent, LockKey, Request, WatchTarget,
+    Call, CallError, CallErrorKind, EtcdEvent, LockKey, Request, Response, WatchTarget,
 };
 use bellwether_core::ids::{LeaseId, OpId, Revision, StreamId, WatchId};
 use bellwether_core::response_time::response_limit;
@@ -55,7 +55,7 @@ pub(crate) struct AnswerInFlight {
 enum AnswerContent {
     Event(EtcdEvent),
     /// The answer to the control's read.
-    ParallelConfirm(Result<Answer, CallError>),
+    ParallelConfirm(Result<Response, CallError>),
 }
 
 /// A message that a link holds back.
@@ -233,7 +233,7 @@ impl EtcdWorld {
         let error = unavailable("connection refused");
         match flight.waiting {
             PendingRequest::Call(id) => {
-                self.deliver_event_soon(flight.node, flight.life, EtcdEvent::Answered { id, result: Err(error) });
+                self.deliver_event_soon(flight.node, flight.life, EtcdEvent::Responded { id, result: Err(error) });
             }
             PendingRequest::Stream(stream) => {
                 self.deliver_event_soon(flight.node, flight.life, EtcdEvent::StreamEnded { stream, error });
@@ -321,13 +321,13 @@ impl EtcdWorld {
         }
         let what = match (flight.waiting, output) {
             (PendingRequest::Call(id), ClusterOutput::Answered { result, .. }) => {
-                AnswerContent::Event(EtcdEvent::Answered { id, result })
+                AnswerContent::Event(EtcdEvent::Responded { id, result })
             }
             (PendingRequest::ParallelConfirm(_), ClusterOutput::Answered { result, .. }) => {
                 AnswerContent::ParallelConfirm(result)
             }
             (PendingRequest::Stream(stream), ClusterOutput::KeptAlive { header, ttl_seconds, .. }) => {
-                AnswerContent::Event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds })
+                AnswerContent::Event(EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds })
             }
             (PendingRequest::Stream(stream), ClusterOutput::StreamEnded { error, .. }) => {
                 AnswerContent::Event(EtcdEvent::StreamEnded { stream, error })
@@ -417,6 +417,6 @@ impl EtcdWorld {
     pub(super) fn call_times_out(&mut self, node: usize, life: u64, op: OpId) {
         let message = "no answer within the timeout".into();
         let error = CallError { kind: CallErrorKind::Timeout, message };
-        self.deliver_event(node, life, EtcdEvent::Answered { id: op, result: Err(error) });
+        self.deliver_event(node, life, EtcdEvent::Responded { id: op, result: Err(error) });
     }
 }

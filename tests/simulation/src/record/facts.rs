@@ -261,7 +261,7 @@ impl RecordJudge {
         // A process may replace an earlier process of its own machine at once: the folder shows that the earlier one is
         // dead.
         let is_own = before.spec.holder.as_ref().is_some_and(|holder| holder.identity() == me.identity());
-        if is_own && machine.features.remembers {
+        if is_own && machine.features.saves_state {
             return Ok(());
         }
         if let Some(term) = before.term().filter(|_| self.facts.has_deputies)

@@ -43,9 +43,9 @@ fn machine(
     clock.wall_jumps([-8, -1, 0, 1, 20][random.below(5)] * 1_000_000_000);
     let is_watched = random.once_in(3) && !scenario.bare;
     let application = if is_watched { AppHealthCheck::Watched } else { AppHealthCheck::NotChecked };
-    let remembers =
+    let saves_state =
         !(works && scenario.lock == Lock::Lease) && (random.coin() || scenario.profile == FaultProfile::Restarts);
-    let features = CandidateFeatures { works, remembers, application, observes: false };
+    let features = CandidateFeatures { works, saves_state, application, observes: false };
     Node::new(&format!("web-{place}"), timings, features, clock)
 }
 

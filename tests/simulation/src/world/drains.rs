@@ -38,7 +38,7 @@ impl<S: Store> World<S> {
             let stop_time = if works { StopTime::Default } else { StopTime::NoWork };
             let request = TimingsRequest { drain_timeout, stop_time, ..request_of(node.timings) };
             node.timings = Timings::new(request).expect("the default stop time fits");
-            (node.features.works, node.features.remembers) = (works, node.features.remembers && !works);
+            (node.features.works, node.features.saves_state) = (works, node.features.saves_state && !works);
             (node.stop_within, node.drain_takes) = (drain_timeout.filter(|_| !works), Some(lease * 2));
         }
         if has_deputies {

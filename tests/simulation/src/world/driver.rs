@@ -53,7 +53,7 @@ impl<S: Store> World<S> {
         let mut settings = Settings {
             epoch,
             works: features.works,
-            remembers: features.remembers,
+            saves_state: features.saves_state,
             part: if features.observes { Participation::Observer } else { Participation::Candidate },
             application: features.application,
             recovery,
@@ -300,9 +300,9 @@ impl<S: Store> World<S> {
         self.requests += u64::from(matches!(effect, Effect::Etcd(_) | Effect::Record(_)));
         self.note_effect_for_deputies(node, &mut effect);
         match effect {
-            Effect::Etcd(_) | Effect::Record(_) | Effect::Publish(_) => S::carry_out(self, node, effect),
+            Effect::Etcd(_) | Effect::Record(_) | Effect::SetLabel(_) => S::carry_out(self, node, effect),
             Effect::Heartbeat(effect) => self.carry_out_heartbeat(node, effect),
-            Effect::SettleAnswers(op) => {
+            Effect::AwaitResponseExpiry(op) => {
                 // Now and then a client reads an answer slowly.
                 let most = if self.random.once_in(SLOW_ANSWER_ONE_IN) { SLOW_ANSWER_MAX } else { Duration::ZERO };
                 let later = self.random.nanos(Duration::ZERO, most);
@@ -313,8 +313,8 @@ impl<S: Store> World<S> {
             Effect::ExtendWork { id, until } => self.extends_work(node, id, until),
             Effect::DrainWork { id, kill_at } => self.drains_work(node, id, kill_at),
             Effect::StopWork { id, kill_at } => self.stops_work(node, id, kill_at),
-            Effect::Remember(memory) => self.remembers(node, memory),
-            Effect::Forget => self.nodes[node].kept = None,
+            Effect::SaveState(memory) => self.saves_state(node, memory),
+            Effect::DeleteState => self.nodes[node].kept = None,
             Effect::Tell(notice) => self.record_notice(node, &notice),
             Effect::Exit => {
                 self.note(format!("{node} exits"));
@@ -353,7 +353,7 @@ impl<S: Store> World<S> {
                 let late = self.random.nanos(Duration::ZERO, Duration::from_millis(2));
                 self.at(at + late, WorldEvent::Settles { node, life, op });
             }
-            None => self.after(1, WorldEvent::Tells { node, life, event: Event::AnswersSettled { id: op } }),
+            None => self.after(1, WorldEvent::Tells { node, life, event: Event::ResponsesExpired { id: op } }),
         }
     }
 }

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Candidate, Event, LockCheck, Memory, NotLeading, PublicState, Recovery, Settings, View,
+    AppHealth, AppHealthCheck, Candidate, Event, LockCheck, NotLeading, PublicState, Recovery, SavedState, Settings,
+    View,
 };
 use bellwether_core::ids::{Epoch, Identity, Nonce, Revision, Term};
 use bellwether_core::locks::Owner;
@@ -45,7 +46,7 @@ pub(crate) struct Node {
     /// What it has besides its election.
     pub(crate) features: CandidateFeatures,
     /// What its process has saved for the next one.
-    pub(crate) kept: Option<SavedState>,
+    pub(crate) kept: Option<StateFile>,
     /// The guardian of this life's command, and those of earlier lives that have not ended yet.
     pub(crate) guardians: Vec<Guardian>,
     /// The earliest time at which they are known to look at the clocks.
@@ -71,7 +72,7 @@ pub(crate) struct CandidateFeatures {
     /// A command runs while it leads.
     pub(crate) works: bool,
     /// It saves its term for its next process.
-    pub(crate) remembers: bool,
+    pub(crate) saves_state: bool,
     pub(crate) application: AppHealthCheck,
     /// It is an observer: it never leads.
     pub(crate) observes: bool,
@@ -79,7 +80,7 @@ pub(crate) struct CandidateFeatures {
 
 impl CandidateFeatures {
     pub(crate) const NONE: Self =
-        Self { works: false, remembers: false, application: AppHealthCheck::NotChecked, observes: false };
+        Self { works: false, saves_state: false, application: AppHealthCheck::NotChecked, observes: false };
 
     /// Whether the health of its application is checked.
     pub(crate) fn is_checked(self) -> bool {
@@ -89,16 +90,16 @@ impl CandidateFeatures {
 
 /// What a candidate's folder contains.
 #[derive(Clone, Debug)]
-pub(crate) struct SavedState {
-    pub(super) memory: Memory,
+pub(crate) struct StateFile {
+    pub(super) saved: SavedState,
     /// When the process that saved it began.
     pub(crate) began: Instant,
     pub(super) epoch: Epoch,
 }
 
-impl SavedState {
+impl StateFile {
     pub(crate) const fn is_resumable(&self) -> bool {
-        self.memory.is_resumable()
+        self.saved.is_resumable()
     }
 }
 
@@ -429,8 +430,8 @@ impl NodeProcess {
             | Event::PodCondition(_)
             | Event::WorkFinished { .. }
             | Event::Etcd(_)
-            | Event::AnswersSettled { .. }
-            | Event::Published { .. }
+            | Event::ResponsesExpired { .. }
+            | Event::LabelSet { .. }
             | Event::WorkFailed { .. }
             | Event::WorkStopped { .. }
             | Event::Resign { .. }

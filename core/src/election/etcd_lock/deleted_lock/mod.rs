@@ -108,7 +108,7 @@ impl EtcdLock {
 
     /// etcd has refused a claim although the lock key is missing. `held` is what the same transaction has read.
     pub(super) fn on_claim_refused(&mut self, now: ClockReading, guard: Option<ClaimGuard>, held: Option<HeldKey>) {
-        self.report(Notice::ClaimAnswered(if held.is_some() { ClaimResult::Lost } else { ClaimResult::LeaseGone }));
+        self.report(Notice::ClaimFinished(if held.is_some() { ClaimResult::Lost } else { ClaimResult::LeaseGone }));
         let Some(held) = held else {
             if guard.map(|guard| guard.place) == self.place() {
                 self.own_key.forget();

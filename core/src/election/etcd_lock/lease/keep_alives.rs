@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::election::contract::RightToLead;
+use crate::election::contract::LeaderDeadlines;
 use crate::ids::RaftTerm;
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant, Until};
@@ -10,16 +10,16 @@ use crate::time::{ClockReading, Instant, Until};
 #[derive(Clone, Debug, Default)]
 pub struct KeepAlives {
     /// The last two keep-alives that were answered with TTL > 0, confirmed or not. The newer one comes first.
-    answered: [Option<AnsweredKeepAlive>; 2],
+    answered: [Option<KeepAliveResponse>; 2],
     /// The confirmed keep-alive that gives the longest right to lead, and the end of that right.
-    confirmed: Option<(AnsweredKeepAlive, Until)>,
+    confirmed: Option<(KeepAliveResponse, Until)>,
     /// When the reconnect window closes, if the keep-alive stream has ended.
     reconnect_by: Option<Instant>,
 }
 
 /// An answered keep-alive.
 #[derive(Clone, Copy, Debug)]
-pub struct AnsweredKeepAlive {
+pub struct KeepAliveResponse {
     /// Read before the request was sent.
     pub sent: ClockReading,
     /// When the answer arrived.
@@ -29,7 +29,7 @@ pub struct AnsweredKeepAlive {
     pub raft_term: RaftTerm,
 }
 
-impl AnsweredKeepAlive {
+impl KeepAliveResponse {
     /// Until when a leader may rely on this keep-alive, once it is confirmed. Its work needs `stop_time` to end, and
     /// must have ended when other candidates may lead.
     pub fn until(&self, margin: Duration, stop_time: Duration) -> Until {
@@ -44,7 +44,7 @@ impl AnsweredKeepAlive {
 }
 
 impl KeepAlives {
-    pub fn on_answered(&mut self, keep_alive: AnsweredKeepAlive) {
+    pub fn on_answered(&mut self, keep_alive: KeepAliveResponse) {
         if self.last().is_none_or(|old| keep_alive.sent.boot >= old.sent.boot) {
             self.answered = [Some(keep_alive), self.last()];
         }
@@ -52,7 +52,7 @@ impl KeepAlives {
 
     /// The end of the right never moves back, whatever the order of the responses. Of two equal ends, the later one
     /// counts, because it has the newer wall time.
-    pub fn on_confirmed(&mut self, keep_alive: AnsweredKeepAlive, until: Until) {
+    pub fn on_confirmed(&mut self, keep_alive: KeepAliveResponse, until: Until) {
         if self.confirmed.is_none_or(|(_, old)| until.boot() >= old.boot()) {
             self.confirmed = Some((keep_alive, until));
         }
@@ -75,20 +75,20 @@ impl KeepAlives {
         Self { confirmed: self.confirmed, ..Self::default() }
     }
 
-    pub(super) fn right(&self) -> Option<RightToLead> {
-        self.confirmed.map(|(_, until)| RightToLead { until, reconnect_by: self.reconnect_by, promised: None })
+    pub(super) fn deadlines(&self) -> Option<LeaderDeadlines> {
+        self.confirmed.map(|(_, until)| LeaderDeadlines { until, reconnect_by: self.reconnect_by, promised: None })
     }
 
-    pub const fn last(&self) -> Option<AnsweredKeepAlive> {
+    pub const fn last(&self) -> Option<KeepAliveResponse> {
         self.answered[0]
     }
 
-    pub fn last_confirmed(&self) -> Option<AnsweredKeepAlive> {
+    pub fn last_confirmed(&self) -> Option<KeepAliveResponse> {
         self.confirmed.map(|(keep_alive, _)| keep_alive)
     }
 
     /// The last keep-alive that was answered by this instant. A request that was sent at this instant confirms it.
-    pub fn answered_by(&self, then: Instant) -> Option<AnsweredKeepAlive> {
+    pub fn answered_by(&self, then: Instant) -> Option<KeepAliveResponse> {
         self.answered.into_iter().flatten().find(|keep_alive| keep_alive.arrived <= then)
     }
 }

@@ -5,11 +5,11 @@ mod renewals;
 
 use std::time::Duration;
 
-use crate::election::contract::RightToLead;
+use crate::election::contract::LeaderDeadlines;
 use crate::election::etcd::LockKey;
 use crate::ids::{LeaseId, RaftTerm, Revision};
 use crate::time::Instant;
-pub(super) use keep_alives::{AnsweredKeepAlive, KeepAlives};
+pub(super) use keep_alives::{KeepAliveResponse, KeepAlives};
 pub(super) use renewals::{AttemptStage, Due, KeepAliveStream, RenewalAttempt, Renewals};
 
 /// The state of the lease.
@@ -199,8 +199,8 @@ impl Lease {
         self.moved_at.map_or(token, |moved_at| moved_at.max(token))
     }
 
-    pub(super) fn right(&self) -> Option<RightToLead> {
-        self.keep_alives.right()
+    pub(super) fn deadlines(&self) -> Option<LeaderDeadlines> {
+        self.keep_alives.deadlines()
     }
 
     pub(super) const fn id(&self) -> LeaseId {

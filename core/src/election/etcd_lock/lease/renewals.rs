@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::keep_alives::AnsweredKeepAlive;
+use super::keep_alives::KeepAliveResponse;
 use crate::backoff::Backoff;
 use crate::election::etcd_lock::timeouts::Timeouts;
 use crate::ids::{EndpointId, OpId, Revision, StreamId};
@@ -58,7 +58,7 @@ pub enum AttemptStage {
     /// The keep-alive's answer.
     KeepAlive,
     /// The linearizable read that shows that the lease and the key still exist.
-    Confirm { id: OpId, keep_alive: AnsweredKeepAlive, floor: Revision },
+    Confirm { id: OpId, keep_alive: KeepAliveResponse, floor: Revision },
 }
 
 impl RenewalAttempt {
@@ -124,7 +124,7 @@ impl Renewals {
         &mut self,
         attempt: &RenewalAttempt,
         id: OpId,
-        keep_alive: AnsweredKeepAlive,
+        keep_alive: KeepAliveResponse,
         floor: Revision,
     ) {
         self.attempts.push(RenewalAttempt { stage: AttemptStage::Confirm { id, keep_alive, floor }, ..*attempt });
@@ -192,7 +192,7 @@ impl Renewals {
     }
 
     /// Removes and returns the attempt that waits for this confirm.
-    pub fn take_awaiting_confirm(&mut self, op: OpId) -> Option<(RenewalAttempt, AnsweredKeepAlive, Revision)> {
+    pub fn take_awaiting_confirm(&mut self, op: OpId) -> Option<(RenewalAttempt, KeepAliveResponse, Revision)> {
         let attempt = self.take_where(|attempt| attempt.awaits_confirm(op)).pop()?;
         let AttemptStage::Confirm { keep_alive, floor, .. } = attempt.stage else {
             unreachable!("the attempt was found by its confirm")

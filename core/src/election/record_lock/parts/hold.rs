@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::election::contract::RightToLead;
+use crate::election::contract::LeaderDeadlines;
 use crate::ids::{Revision, Server};
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant, Until, WallTime};
@@ -14,7 +14,7 @@ use crate::timings::Timings;
 pub struct Hold {
     claim: Option<WonClaim>,
     /// When the last confirmed write with this process as the holder was sent, and the right that it gives.
-    renewal: Option<(Instant, RightToLead)>,
+    renewal: Option<(Instant, LeaderDeadlines)>,
     /// The timings of that write. After `--lease-ttl` was raised, they may be shorter than the settings.
     timings: Timings,
     /// The time from that write to the next renewal.
@@ -68,7 +68,7 @@ impl Hold {
         let timings = &self.timings;
         let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { timings.safety_margin() };
         let until = Until::from_renewal(sent, timings.lease_ttl(), margin).earlier(timings.stop_time());
-        self.renewal = Some((sent.boot, RightToLead { until, reconnect_by: None, promised: None }));
+        self.renewal = Some((sent.boot, LeaderDeadlines { until, reconnect_by: None, promised: None }));
         self.renew_at = sent.boot.after(self.interval);
     }
 
@@ -83,7 +83,7 @@ impl Hold {
     /// A write was confirmed so slowly that the holder could not lead meanwhile. The holder is too late when that has
     /// added up to `limit`. One slow confirmation is never enough: it may be the first after an outage.
     pub fn on_slow_confirmation(&mut self, now: Instant, sent: Instant, limit: Duration) {
-        let waited = now.since(self.right().map_or(sent, |right| right.end().boot().max(sent)));
+        let waited = now.since(self.deadlines().map_or(sent, |deadlines| deadlines.earliest().boot().max(sent)));
         self.timeliness = match self.timeliness {
             Timeliness::InTime => Timeliness::Late(waited),
             Timeliness::Late(before) if before + waited < limit => Timeliness::Late(before + waited),
@@ -129,13 +129,13 @@ impl Hold {
     }
 
     /// A deputy's promise may limit this right: see `limited_right`.
-    pub fn right(&self) -> Option<RightToLead> {
-        self.renewal.map(|(_, right)| right)
+    pub fn deadlines(&self) -> Option<LeaderDeadlines> {
+        self.renewal.map(|(_, deadlines)| deadlines)
     }
 
     /// The same right, unless it has ended.
-    pub fn right_at(&self, now: ClockReading) -> Option<RightToLead> {
-        self.right().filter(|right| !right.end().passed(now))
+    pub fn right_at(&self, now: ClockReading) -> Option<LeaderDeadlines> {
+        self.deadlines().filter(|deadlines| !deadlines.earliest().passed(now))
     }
 
     pub fn renewed_at(&self) -> Option<Instant> {

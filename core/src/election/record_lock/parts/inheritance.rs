@@ -3,7 +3,7 @@
 use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::record::SharedRecord;
-use crate::election::settings::{Held, Memory, Recovery};
+use crate::election::settings::{Held, Recovery, SavedState};
 use crate::time::Instant;
 
 #[derive(Clone, Debug)]
@@ -17,27 +17,27 @@ pub struct Inheritance {
 enum State {
     Nothing,
     /// This process will lead the earlier term.
-    Resume(Memory),
+    Resume(SavedState),
     /// This process will release the lock when the earlier responses have expired.
-    Release(Memory),
+    Release(SavedState),
     /// The record does not show the earlier claim, but the store may still carry it out.
-    PendingClaim(Memory),
+    PendingClaim(SavedState),
 }
 
 impl Inheritance {
     pub fn new(now: Instant, recovery: &Recovery) -> Self {
         let state = match recovery.clone() {
             Recovery::Nothing => State::Nothing,
-            Recovery::Resume(memory) => State::Resume(memory),
-            Recovery::Release { memory, .. } => State::Release(memory),
+            Recovery::Resume(saved) => State::Resume(saved),
+            Recovery::Release { saved, .. } => State::Release(saved),
         };
         Self { state, answers_until: recovery.answers_until(now) }
     }
 
     /// The term must not be resumed after all, or the pending claim may have succeeded.
     pub fn decide_to_release(&mut self) {
-        if let State::Resume(memory) | State::PendingClaim(memory) = &self.state {
-            self.state = State::Release(memory.clone());
+        if let State::Resume(saved) | State::PendingClaim(saved) = &self.state {
+            self.state = State::Release(saved.clone());
         }
     }
 
@@ -50,7 +50,7 @@ impl Inheritance {
     /// current record, if it can be trusted.
     pub fn abandon(&mut self, is_shown: bool, record: Option<&SharedRecord>, out: &mut Outbox) {
         match std::mem::replace(&mut self.state, State::Nothing) {
-            State::Resume(Memory { term, .. }) => out.report(Notice::NotResumed { term }),
+            State::Resume(SavedState { term, .. }) => out.report(Notice::NotResumed { term }),
             State::Release(_) if is_shown => out.report(Notice::Released { confirmed: false }),
             State::Release(claim) if record.is_some_and(|record| may_succeed(&claim, record)) => {
                 self.state = State::PendingClaim(claim);
@@ -60,16 +60,16 @@ impl Inheritance {
     }
 
     /// The saved state of a lock that must still be resumed or released.
-    pub const fn lock(&self) -> Option<&Memory> {
-        if let State::Resume(memory) | State::Release(memory) = &self.state { Some(memory) } else { None }
+    pub const fn lock(&self) -> Option<&SavedState> {
+        if let State::Resume(saved) | State::Release(saved) = &self.state { Some(saved) } else { None }
     }
 
-    pub const fn term_to_resume(&self) -> Option<&Memory> {
-        if let State::Resume(memory) = &self.state { Some(memory) } else { None }
+    pub const fn term_to_resume(&self) -> Option<&SavedState> {
+        if let State::Resume(saved) = &self.state { Some(saved) } else { None }
     }
 
-    pub const fn pending_claim(&self) -> Option<&Memory> {
-        if let State::PendingClaim(memory) = &self.state { Some(memory) } else { None }
+    pub const fn pending_claim(&self) -> Option<&SavedState> {
+        if let State::PendingClaim(saved) = &self.state { Some(saved) } else { None }
     }
 
     pub const fn answers_until(&self) -> Instant {
@@ -78,7 +78,7 @@ impl Inheritance {
 }
 
 /// Whether the record may still have the version that a saved claim replaces. Its token is at least that version.
-fn may_succeed(claim: &Memory, record: &SharedRecord) -> bool {
+fn may_succeed(claim: &SavedState, record: &SharedRecord) -> bool {
     let Held::Record { uid, .. } = &claim.held else { return false };
     claim.is_for_release && record.uid == *uid && record.version <= claim.term.token
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{CallErrorKind, EtcdEffect, EtcdEvent, Operation};
 use bellwether_core::election::{
-    Candidate, Effect, Event, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, LockKind, Memory, Notice, Peer,
-    RecordCall, RecordEffect, RecordError, RecordErrorKind, RecordEvent, Recovery, Settings, StandbyMessage, View,
+    Candidate, Effect, Event, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, LockKind, Notice, Peer, RecordCall,
+    RecordEffect, RecordError, RecordErrorKind, RecordEvent, Recovery, SavedState, Settings, StandbyMessage, View,
 };
 use bellwether_core::ids::{CallerId, DialId, Identity, MachineId, Nonce, Term};
 use bellwether_core::time::{ClockReading, Instant, WallTime};
@@ -42,7 +42,7 @@ pub struct Replica {
     settings: Settings,
     connection: Connection,
     /// What its next process finds in `--state-dir`.
-    pub memory: Option<Memory>,
+    pub saved: Option<SavedState>,
     /// It handles nothing, and its connections stay open. To the others, its machine is lost.
     pub is_frozen: bool,
     /// Its heartbeats wait, in both directions.
@@ -173,7 +173,7 @@ impl Stage {
             Settings::bare(Identity::new(name), Timings::new(request).expect("the timings are valid"), self.kind, 0);
         let machine = MachineId(machine.try_into().expect("it is small"));
         let heartbeat = Some(Peer { address: name.into(), key: HeartbeatKey([0; 16]), machine });
-        let mut replica = self.process(Settings { heartbeat, works: true, remembers: true, ..bare });
+        let mut replica = self.process(Settings { heartbeat, works: true, saves_state: true, ..bare });
         change(&mut replica);
         self.replicas.push(replica);
         self.take_effects(self.replicas.len() - 1);
@@ -187,7 +187,7 @@ impl Stage {
             HeartbeatKey(u128::from(self.serial).to_be_bytes());
         Replica {
             candidate: Candidate::new(settings.clone(), self.now()),
-            memory: settings.recovery.memory().cloned(),
+            saved: settings.recovery.saved_state().cloned(),
             settings,
             connection: Connection::default(),
             is_frozen: false,
@@ -245,14 +245,14 @@ impl Stage {
     /// The same in a crash loop: the lock is released after this time.
     pub fn restart_to_release(&mut self, replica: usize, wait: Duration) {
         let not_before = self.now.after(wait);
-        self.restart_with(replica, |memory| Recovery::Release { memory, not_before });
+        self.restart_with(replica, |saved| Recovery::Release { saved, not_before });
     }
 
-    fn restart_with(&mut self, replica: usize, recovery: impl FnOnce(Memory) -> Recovery) {
+    fn restart_with(&mut self, replica: usize, recovery: impl FnOnce(SavedState) -> Recovery) {
         self.kill(replica);
         self.mail.retain(|(_, to, _)| *to != replica);
         let dead = &self.replicas[replica];
-        let recovery = dead.memory.clone().map_or(Recovery::Nothing, recovery);
+        let recovery = dead.saved.clone().map_or(Recovery::Nothing, recovery);
         let (settings, reaches_store) = (Settings { recovery, ..dead.settings.clone() }, dead.reaches_store);
         self.replicas[replica] = Replica { reaches_store, ..self.process(settings) };
         self.take_effects(replica);
@@ -372,7 +372,7 @@ impl Stage {
         match effect {
             Effect::Etcd(EtcdEffect::Request(request)) if it.is_refused => {
                 let result = Err(error(CallErrorKind::Unauthenticated));
-                answer = Some(Event::Etcd(EtcdEvent::Answered { id: request.id, result }));
+                answer = Some(Event::Etcd(EtcdEvent::Responded { id: request.id, result }));
             }
             Effect::Etcd(effect) => {
                 answer = self.store.carry_out_etcd(now, (it.settings.identity.clone(), open), effect).map(Event::Etcd);
@@ -384,12 +384,12 @@ impl Stage {
             }
             Effect::Record(effect) => answer = self.store.carry_out_record(now, open, effect).map(Event::Record),
             Effect::Heartbeat(effect) => self.carry_out(replica, effect),
-            Effect::SettleAnswers(id) => answer = Some(Event::AnswersSettled { id }),
+            Effect::AwaitResponseExpiry(id) => answer = Some(Event::ResponsesExpired { id }),
             Effect::DrainWork { id, .. } | Effect::StopWork { id, .. } if !it.has_slow_work => {
                 answer = Some(Event::WorkStopped { id });
             }
-            Effect::Remember(memory) => it.memory = Some(memory),
-            Effect::Forget => it.memory = None,
+            Effect::SaveState(saved) => it.saved = Some(saved),
+            Effect::DeleteState => it.saved = None,
             _ => {}
         }
         self.mail.extend(answer.map(|event| (replica, replica, event)));

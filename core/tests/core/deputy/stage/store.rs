@@ -154,13 +154,13 @@ impl Store {
             (EtcdEffect::Request(request), open) => {
                 let call = CandidateCall { identity, queued: request.queued, call: request.call };
                 let result = open.map_or(Err(error), |_| etcd.answer(now.boot.nanos(), request.endpoint, &call));
-                return Some(EtcdEvent::Answered { id: request.id, result });
+                return Some(EtcdEvent::Responded { id: request.id, result });
             }
             (EtcdEffect::KeepAlive { stream, endpoint, lease }, Some(open)) => {
                 open.streams.retain(|other| *other != stream);
                 open.streams.push(stream);
                 let (header, ttl_seconds) = (etcd.header(endpoint), etcd.keep_alive(now.boot.nanos(), lease));
-                return Some(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds });
+                return Some(EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds });
             }
             (EtcdEffect::Watch { watch, endpoint, target, from }, Some(open)) => {
                 open.watches.push((watch, Some(target), from));

@@ -278,8 +278,8 @@ impl State {
                 it.work.iter_mut().for_each(|work| work.extend(until.boot().after(stop_time)));
             }
             Effect::StopWork { kill_at, .. } => it.work.iter_mut().for_each(|work| work.stop(*kill_at)),
-            Effect::SettleAnswers(id) => it.settling = Some(*id),
-            Effect::Forget => it.saved = None,
+            Effect::AwaitResponseExpiry(id) => it.settling = Some(*id),
+            Effect::DeleteState => it.saved = None,
             other => unreachable!("no candidate of a search asks for {other:?}"),
         }
     }

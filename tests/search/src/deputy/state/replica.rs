@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Memory, View};
+use bellwether_core::election::{SavedState, View};
 use bellwether_core::ids::OpId;
 use bellwether_core::time::{ClockReading, Instant};
 
@@ -17,7 +17,7 @@ pub(super) struct Replica {
     pub process: Hashed<Process>,
     /// How often it was restarted.
     pub generation: u8,
-    pub saved: Option<Hashed<Memory>>,
+    pub saved: Option<Hashed<SavedState>>,
     pub is_frozen: bool,
     /// It does not reach the store.
     pub is_isolated: bool,
@@ -103,7 +103,7 @@ impl Replica {
     pub fn take_report(&mut self, now: ClockReading) -> Option<Input> {
         let stopped = self.work.take_if(|work| work.is_stopping && now.boot >= work.killed_at);
         let stopped = stopped.map(|work| Input::WorkStopped(work.id));
-        stopped.or_else(|| self.settling.take_if(|_| now.boot >= self.answers_until).map(Input::AnswersSettled))
+        stopped.or_else(|| self.settling.take_if(|_| now.boot >= self.answers_until).map(Input::ResponsesExpired))
     }
 
     /// What would be wrong if another candidate had claimed.

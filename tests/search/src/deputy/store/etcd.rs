@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bellwether_core::election::Event;
 use bellwether_core::election::etcd::{
-    self, Answer, Body, CallError, CallErrorKind, CandidateRecord, EtcdEvent, Header, Layout, Operation,
+    self, Body, CallError, CallErrorKind, CandidateRecord, EtcdEvent, Header, Layout, Operation, Response,
 };
 use bellwether_core::ids::{ClusterId, DeputyId, Epoch, Identity, LeaseId, MemberId, RaftTerm, Revision};
 use bellwether_core::model::{Behaviour, CandidateCall, EtcdStore, OperatorAction, StoreRefusal};
@@ -62,7 +62,7 @@ impl Etcd {
         let (token_before, lease_before) = (token(self), self.lease_of_lock());
         let before = (self.store.revision, self.leases.clone());
         let reply = match call {
-            Call::Etcd(call) => Reply::Etcd(self.call(call, now).map(|body| Answer { header: self.header(), body })),
+            Call::Etcd(call) => Reply::Etcd(self.call(call, now).map(|body| Response { header: self.header(), body })),
             Call::KeepAlive(lease) => {
                 let ttl = self.store.leases.get(lease).copied().unwrap_or_default();
                 self.leases.entry(*lease).and_modify(|(end, _)| *end = now.after(ttl));

@@ -5,7 +5,7 @@ mod record;
 
 use std::time::Duration;
 
-use bellwether_core::election::etcd::{Answer, CallError, Header, WatchTarget};
+use bellwether_core::election::etcd::{CallError, Header, Response, WatchTarget};
 use bellwether_core::election::{Event, LockKind, RecordAnswer, RecordCall, RecordErrorKind};
 use bellwether_core::ids::{DeputyId, LeaseId, Revision, WatchId};
 use bellwether_core::model::CandidateCall;
@@ -26,7 +26,7 @@ pub(crate) enum Call {
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
     Record(Result<RecordAnswer, RecordErrorKind>),
-    Etcd(Result<Answer, CallError>),
+    Etcd(Result<Response, CallError>),
     /// With the TTL in seconds.
     KeepAlive(Header, i64),
 }

@@ -74,7 +74,7 @@ impl EtcdWorld {
 
     /// The operator repeats this until the key is gone.
     pub(super) fn stops_other_layout(&mut self) {
-        if self.store.cluster.vetoes().other_layout {
+        if self.store.cluster.blockers().other_layout {
             self.operates(OperatorAction::OtherLayout { is_there: false });
             self.after(nanos(Duration::from_millis(200)), EtcdWorldEvent::MemberTurns(MemberTurn::OtherLayoutGoes));
         }

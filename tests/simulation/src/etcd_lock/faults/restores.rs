@@ -92,7 +92,7 @@ impl EtcdWorld {
             None => self.store.cluster.wipe(self.now),
         }
         // The backup may be from just after an operator had deleted the key `held`.
-        let lacks_held = self.store.setup.cluster.layout == Layout::Key && self.store.cluster.vetoes().held.is_none();
+        let lacks_held = self.store.setup.cluster.layout == Layout::Key && self.store.cluster.blockers().held.is_none();
         if let Some(lock) = self.store.cluster.lock().filter(|_| lacks_held) {
             self.store.judge.record_exposure(lock.create_revision, Excuse::DeletedHeldKey);
         }

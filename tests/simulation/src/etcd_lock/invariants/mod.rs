@@ -11,6 +11,7 @@ use bellwether_core::ids::{LeaseId, Revision, Term};
 use crate::Excuse;
 use crate::world::{Answering, InvariantResult, Judge, LeaderKind, LockFacts, Node, broken};
 
+mod blockers;
 mod deletions;
 #[cfg(test)]
 mod feature_tests;
@@ -19,7 +20,6 @@ mod features;
 mod tests;
 mod twins;
 mod updates;
-mod vetoes;
 
 pub(crate) use features::{
     leader_works_at_rest, nobody_leads_when_all_are_ill, observers_name_the_leader, the_report_stops_the_work,
@@ -58,7 +58,7 @@ pub(crate) struct EtcdFacts {
     wiped_at: Option<u64>,
     /// The term that held the lock at the last restore. That can bring back a deputy that its leader has dismissed.
     restored_term: Option<Revision>,
-    vetoes: Option<vetoes::StandingVetoes>,
+    blockers: Option<blockers::StandingVetoes>,
     overlap_since: Option<u64>,
     pub(crate) longest_overlap: Duration,
 }
@@ -106,7 +106,7 @@ impl EtcdJudge {
             reported_end: vec![None; candidates],
             wiped_at: None,
             restored_term: None,
-            vetoes: None,
+            blockers: None,
             overlap_since: None,
             longest_overlap: Duration::ZERO,
         })
@@ -293,7 +293,7 @@ impl EtcdJudge {
     /// The store begins a new history, without the keys of the old one.
     pub(crate) fn record_store_wipe(&mut self, now: u64) {
         self.facts.wiped_at = Some(now);
-        self.facts.vetoes = None;
+        self.facts.blockers = None;
         self.history_begins();
         self.facts.exposed.forget_terms();
         self.facts.excused_tokens.clear();

@@ -3,18 +3,18 @@
 use super::EtcdLock;
 use super::lease::LeaseState;
 use crate::election::contract::{LockStatus, LockTask};
-use crate::election::settings::{Held, Memory};
+use crate::election::settings::{Held, SavedState};
 use crate::ids::Term;
 
 impl EtcdLock {
-    pub(in crate::election) fn memory(&self) -> Option<Memory> {
-        let term = match (self.link.status, self.link.directive.task) {
+    pub(in crate::election) fn saved_state(&self) -> Option<SavedState> {
+        let term = match (self.link.status, self.link.desired.task) {
             // While this process is starting, the state that an earlier process saved still applies. It also
             // applies while this process stops and has not touched that lease.
             (LockStatus::Unknown, task) if !task.is_standing_down() || self.is_recovering() => {
-                return self.inherited_memory();
+                return self.inherited_saved_state();
             }
-            (LockStatus::NoTerm, _) if self.settings.peer().is_some() => return self.memory_of_claim(),
+            (LockStatus::NoTerm, _) if self.settings.peer().is_some() => return self.saved_state_of_claim(),
             (LockStatus::Unknown | LockStatus::NoTerm, _) | (LockStatus::Holding(_), LockTask::Release { .. }) => {
                 return None;
             }
@@ -25,12 +25,12 @@ impl EtcdLock {
         let cluster = self.endpoints.cluster()?;
         let (sent, validity) = (last_confirmed.sent.boot, self.settings.timings.answer_validity());
         let held = Held::EtcdLease { cluster, lease: lease.id(), other_lease: self.lease_in_doubt() };
-        Some(Memory { held, ttl: last_confirmed.ttl, term, sent, validity, is_for_release: false })
+        Some(SavedState { held, ttl: last_confirmed.ttl, term, sent, validity, is_for_release: false })
     }
 
     /// This process has forgotten a lease that has ended, or that another process has taken over.
-    pub(in crate::election) fn may_remain(&self, memory: &Memory) -> bool {
-        let Held::EtcdLease { lease, other_lease, .. } = memory.held else { return false };
+    pub(in crate::election) fn may_remain(&self, saved: &SavedState) -> bool {
+        let Held::EtcdLease { lease, other_lease, .. } = saved.held else { return false };
         let own = match &self.lease {
             LeaseState::Held(held) => held.id(),
             LeaseState::Revoking(id) => *id,
@@ -40,11 +40,11 @@ impl EtcdLock {
     }
 
     /// A claim moves to the long lease before its term begins, and no deputy could release it then.
-    fn memory_of_claim(&self) -> Option<Memory> {
-        let lease = self.held_lease().filter(|lease| lease.right().is_none())?;
+    fn saved_state_of_claim(&self) -> Option<SavedState> {
+        let lease = self.held_lease().filter(|lease| lease.deadlines().is_none())?;
         let other_lease = Some(self.lease_in_doubt().or(lease.replaced())?);
         let token = self.observed_lock.attached_to(lease.id())?.create_revision;
-        Some(Memory {
+        Some(SavedState {
             held: Held::EtcdLease { cluster: self.endpoints.cluster()?, lease: lease.id(), other_lease },
             ttl: self.lease_ttl(),
             term: Term { epoch: self.settings.epoch, token },
@@ -54,11 +54,11 @@ impl EtcdLock {
         })
     }
 
-    fn inherited_memory(&self) -> Option<Memory> {
-        let mut memory = self.recovering.memory()?.clone();
-        if let Held::EtcdLease { other_lease, .. } = &mut memory.held {
+    fn inherited_saved_state(&self) -> Option<SavedState> {
+        let mut saved = self.recovering.saved_state()?.clone();
+        if let Held::EtcdLease { other_lease, .. } = &mut saved.held {
             *other_lease = other_lease.or(self.lease_in_doubt());
         }
-        Some(memory)
+        Some(saved)
     }
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::Leadership;
-use super::state::{CandidateState, StandDownStep, StandingDown};
-use crate::election::effect::{Effect, Publication, Role};
+use super::state::{CandidateState, StandingDown, StepDownPhase};
+use crate::election::effect::{Effect, LabelUpdate, Role};
 use crate::election::outbox::Outbox;
 use crate::election::settings::Participation;
 use crate::ids::{Identity, OpId};
@@ -13,14 +13,14 @@ use crate::time::{ClockReading, Instant};
 
 /// The longest time that a release waits until the cluster no longer shows the leader's role. The API server may be
 /// unreachable, and the next leader removes the old role as well.
-const UNPUBLISH_TIMEOUT: Duration = Duration::from_millis(500);
+const LABEL_REMOVAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The role that was published last.
 #[derive(Clone, Debug, Default)]
-pub(super) struct PublishedRole {
+pub(super) struct PodLabel {
     role: Option<Role>,
     /// The publication that replaces the leader's role, and until when a release may wait for it.
-    unpublishing: Option<(OpId, Instant)>,
+    removal: Option<(OpId, Instant)>,
 }
 
 impl Leadership {
@@ -28,21 +28,26 @@ impl Leadership {
     /// lock last. For that, the view of this turn is published before its effects are carried out, and the lock is
     /// released in a later turn.
     /// `last_leader` is the last leader that this candidate has seen.
-    pub(in crate::election) fn publish(&mut self, now: ClockReading, last_leader: Option<&Identity>, out: &mut Outbox) {
+    pub(in crate::election) fn update_label(
+        &mut self,
+        now: ClockReading,
+        last_leader: Option<&Identity>,
+        out: &mut Outbox,
+    ) {
         let role = self.role(last_leader);
-        if !self.settings.publishes || self.published.role.as_ref().is_some_and(|shown| shown.looks_like(&role)) {
+        if !self.settings.labels_pod || self.label.role.as_ref().is_some_and(|shown| shown.looks_like(&role)) {
             return;
         }
-        let led = matches!(self.published.role, Some(Role::Leader { .. }));
+        let led = matches!(self.label.role, Some(Role::Leader { .. }));
         let id = out.next_op();
-        self.published.unpublishing = match role {
+        self.label.removal = match role {
             Role::Leader { .. } => None,
-            Role::Unknown | Role::Follower if led => Some((id, now.boot.after(UNPUBLISH_TIMEOUT))),
+            Role::Unknown | Role::Follower if led => Some((id, now.boot.after(LABEL_REMOVAL_TIMEOUT))),
             // If the publication that replaces the leader's role is not visible yet, this one replaces it too.
-            Role::Unknown | Role::Follower => self.published.unpublishing.map(|(_, deadline)| (id, deadline)),
+            Role::Unknown | Role::Follower => self.label.removal.map(|(_, deadline)| (id, deadline)),
         };
-        self.published.role = Some(role.clone());
-        out.push(Effect::Publish(Publication { id, role }));
+        self.label.role = Some(role.clone());
+        out.push(Effect::SetLabel(LabelUpdate { id, role }));
     }
 
     fn role(&self, last_leader: Option<&Identity>) -> Role {
@@ -63,19 +68,20 @@ impl Leadership {
     }
 
     /// Until when a release may wait for the leader's role to be replaced. `None` if there is nothing to wait for.
-    pub(super) fn unpublish_deadline(&self) -> Option<Instant> {
-        let deadline = self.published.unpublishing.map(|(_, deadline)| deadline);
+    pub(super) fn label_removal_deadline(&self) -> Option<Instant> {
+        let deadline = self.label.removal.map(|(_, deadline)| deadline);
         deadline.filter(|_| !Protection::NoLabelWait.is_off())
     }
 
-    pub(in crate::election) fn on_published(&mut self, seen: OpId) {
-        if self.published.unpublishing.is_none_or(|(id, _)| id != seen) {
+    pub(in crate::election) fn on_label_set(&mut self, seen: OpId) {
+        if self.label.removal.is_none_or(|(id, _)| id != seen) {
             return;
         }
-        self.published.unpublishing = None;
-        if let CandidateState::StandingDown(StandingDown { step: StandDownStep::Unpublishing { .. }, .. }) = self.state
+        self.label.removal = None;
+        if let CandidateState::StandingDown(StandingDown { phase: StepDownPhase::RemovingLabel { .. }, .. }) =
+            self.state
         {
-            self.state.set_step(StandDownStep::Releasing);
+            self.state.set_phase(StepDownPhase::Releasing);
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::state::{Awaited, CandidateState, Goal, StandDownStep, StandingDown};
+use super::state::{Awaited, CandidateState, Goal, StandingDown, StepDownPhase};
 use super::{CoolDown, Leadership};
 use crate::election::effect::Effect;
 use crate::election::notice::Notice;
@@ -20,20 +20,22 @@ impl Leadership {
             CandidateState::StandingDown(StandingDown { goal: Goal::Stop, .. }) | CandidateState::Stopped => {}
             CandidateState::Leading { .. }
             | CandidateState::Jeopardy { .. }
-            | CandidateState::StandingDown(StandingDown { step: StandDownStep::Settling { .. }, .. }) => {
-                self.settle(now, Goal::Stop, reason, out);
+            | CandidateState::StandingDown(StandingDown { phase: StepDownPhase::AwaitingClients { .. }, .. }) => {
+                self.begin_step_down(now, Goal::Stop, reason, out);
             }
             CandidateState::Starting | CandidateState::Standby
-                if self.may_have_valid_answers() || self.work.is_running() =>
+                if self.may_have_valid_responses() || self.work.is_running() =>
             {
-                self.settle(now, Goal::Stop, reason, out);
+                self.begin_step_down(now, Goal::Stop, reason, out);
             }
-            CandidateState::StandingDown(StandingDown { step: step @ StandDownStep::Unpublishing { .. }, .. }) => {
-                let step = *step;
-                self.transition(reason, out, |state| state.stand_down(Goal::Stop, step));
+            CandidateState::StandingDown(StandingDown {
+                phase: phase @ StepDownPhase::RemovingLabel { .. }, ..
+            }) => {
+                let phase = *phase;
+                self.transition(reason, out, |state| state.step_down(Goal::Stop, phase));
             }
             CandidateState::Starting | CandidateState::Standby | CandidateState::StandingDown(_) => {
-                self.transition(reason, out, |state| state.stand_down(Goal::Stop, StandDownStep::Releasing));
+                self.transition(reason, out, |state| state.step_down(Goal::Stop, StepDownPhase::Releasing));
             }
         }
     }
@@ -56,48 +58,57 @@ impl Leadership {
             | CandidateState::Stopped => false,
         };
         if resigns {
-            self.settle(now, Goal::StandBy { cooldown, reason }, reason, out);
+            self.begin_step_down(now, Goal::StandBy { cooldown, reason }, reason, out);
         }
     }
 
     /// Answers 503 from now on, and waits until nothing acts on earlier answers any more.
-    fn settle(&mut self, now: ClockReading, goal: Goal, reason: Reason, out: &mut Outbox) {
+    fn begin_step_down(&mut self, now: ClockReading, goal: Goal, reason: Reason, out: &mut Outbox) {
         let id = out.next_op();
         let application = match (goal, self.settings.application) {
             (Goal::Stop, AppHealthCheck::Checked) => self.state.term().is_some(),
             (Goal::Stop, AppHealthCheck::NotChecked | AppHealthCheck::Watched) | (Goal::StandBy { .. }, _) => false,
         };
-        let awaited = Awaited { answers: Some(id), application };
+        let awaited = Awaited { responses: Some(id), application };
         let deadline = now.boot.after(self.settings.timings.drain_timeout());
-        self.transition(reason, out, |state| state.stand_down(goal, StandDownStep::Settling { awaited, deadline }));
-        out.push(Effect::SettleAnswers(id));
+        self.transition(reason, out, |state| {
+            state.step_down(goal, StepDownPhase::AwaitingClients { awaited, deadline })
+        });
+        out.push(Effect::AwaitResponseExpiry(id));
     }
 
-    pub(in crate::election) fn on_answers_settled(&mut self, settled: OpId) {
+    pub(in crate::election) fn on_responses_expired(&mut self, expired: OpId) {
         if let CandidateState::StandingDown(StandingDown {
-            step: StandDownStep::Settling { awaited, deadline }, ..
+            phase: StepDownPhase::AwaitingClients { awaited, deadline },
+            ..
         }) = self.state
-            && awaited.answers == Some(settled)
+            && awaited.responses == Some(expired)
         {
-            self.state.set_step(StandDownStep::Settling { awaited: Awaited { answers: None, ..awaited }, deadline });
+            self.state.set_phase(StepDownPhase::AwaitingClients {
+                awaited: Awaited { responses: None, ..awaited },
+                deadline,
+            });
         }
     }
 
     pub(in crate::election) const fn awaits_application(&self) -> bool {
         matches!(
             self.state,
-            CandidateState::StandingDown(StandingDown { step: StandDownStep::Settling { awaited, .. }, .. })
+            CandidateState::StandingDown(StandingDown { phase: StepDownPhase::AwaitingClients { awaited, .. }, .. })
                 if awaited.application
         )
     }
 
     pub(in crate::election) fn on_application_exit(&mut self) {
         if let CandidateState::StandingDown(StandingDown {
-            step: StandDownStep::Settling { awaited, deadline }, ..
+            phase: StepDownPhase::AwaitingClients { awaited, deadline },
+            ..
         }) = self.state
         {
-            self.state
-                .set_step(StandDownStep::Settling { awaited: Awaited { application: false, ..awaited }, deadline });
+            self.state.set_phase(StepDownPhase::AwaitingClients {
+                awaited: Awaited { application: false, ..awaited },
+                deadline,
+            });
         }
     }
 
@@ -105,39 +116,41 @@ impl Leadership {
     pub(in crate::election) fn on_clients_gone(&mut self) {
         if let CandidateState::StandingDown(StandingDown {
             goal: Goal::Stop,
-            step: StandDownStep::Settling { deadline, .. },
+            phase: StepDownPhase::AwaitingClients { deadline, .. },
             ..
         }) = self.state
         {
-            self.inherited_answers_until = None;
-            self.state.set_step(StandDownStep::Settling { awaited: Awaited::NOTHING, deadline });
+            self.inherited_responses_until = None;
+            self.state.set_phase(StepDownPhase::AwaitingClients { awaited: Awaited::NOTHING, deadline });
         }
     }
 
-    pub(super) fn advance_standing_down(&mut self, now: ClockReading) {
-        let CandidateState::StandingDown(StandingDown { step, .. }) = self.state else { return };
-        match step {
-            StandDownStep::Settling { awaited, deadline } => self.advance_settling(now, awaited, deadline),
-            StandDownStep::Unpublishing { deadline } if now.boot >= deadline => {
-                self.state.set_step(StandDownStep::Releasing);
+    pub(super) fn advance_step_down(&mut self, now: ClockReading) {
+        let CandidateState::StandingDown(StandingDown { phase, .. }) = self.state else { return };
+        match phase {
+            StepDownPhase::AwaitingClients { awaited, deadline } => {
+                self.advance_wait_for_clients(now, awaited, deadline)
             }
-            StandDownStep::Unpublishing { .. } | StandDownStep::Releasing => {}
+            StepDownPhase::RemovingLabel { deadline } if now.boot >= deadline => {
+                self.state.set_phase(StepDownPhase::Releasing);
+            }
+            StepDownPhase::RemovingLabel { .. } | StepDownPhase::Releasing => {}
         }
     }
 
     /// Takes the next step when the wait is over. Two waits do not end with the deadline. Answers of an earlier process
     /// expire by the clock, because this process cannot count them. The work was told to stop and is killed in time.
-    fn advance_settling(&mut self, now: ClockReading, awaited: Awaited, deadline: Instant) {
+    fn advance_wait_for_clients(&mut self, now: ClockReading, awaited: Awaited, deadline: Instant) {
         if now.boot < deadline && awaited != Awaited::NOTHING {
             return;
         }
-        let next = if self.inherited_answers_until.is_some() || self.work.is_running() {
-            StandDownStep::Settling { awaited: Awaited::NOTHING, deadline }
+        let next = if self.inherited_responses_until.is_some() || self.work.is_running() {
+            StepDownPhase::AwaitingClients { awaited: Awaited::NOTHING, deadline }
         } else {
-            let label_until = self.unpublish_deadline().filter(|deadline| now.boot < *deadline);
-            label_until.map_or(StandDownStep::Releasing, |deadline| StandDownStep::Unpublishing { deadline })
+            let label_until = self.label_removal_deadline().filter(|deadline| now.boot < *deadline);
+            label_until.map_or(StepDownPhase::Releasing, |deadline| StepDownPhase::RemovingLabel { deadline })
         };
-        self.state.set_step(next);
+        self.state.set_phase(next);
     }
 
     /// The lock is released, or it will expire.
@@ -148,7 +161,7 @@ impl Leadership {
         match goal {
             Goal::Stop => self.transition(Reason::Stopped, out, CandidateState::stop),
             Goal::StandBy { cooldown, reason } => {
-                self.answers_valid_until = None;
+                self.responses_valid_until = None;
                 // With a duration of zero there must be no cool-down, and so no deadline.
                 let cool_down = CoolDown { until: now.boot.after(cooldown), reason };
                 self.cool_down = (!cooldown.is_zero()).then_some(cool_down);
@@ -160,13 +173,15 @@ impl Leadership {
         }
     }
 
-    pub(super) fn standing_down_deadline(&self) -> Option<Instant> {
+    pub(super) fn step_down_deadline(&self) -> Option<Instant> {
         match self.state {
-            CandidateState::StandingDown(StandingDown { step, .. }) => match step {
-                // `Settling` now waits for the work, which reports its end, or for the answers of an earlier process,
+            CandidateState::StandingDown(StandingDown { phase, .. }) => match phase {
+                // `AwaitingClients` now waits for the work, which reports its end, or for the answers of an earlier process,
                 // which have their own deadline. `Releasing` waits for the lock, which has its own deadlines.
-                StandDownStep::Settling { awaited: Awaited::NOTHING, .. } | StandDownStep::Releasing => None,
-                StandDownStep::Settling { deadline, .. } | StandDownStep::Unpublishing { deadline } => Some(deadline),
+                StepDownPhase::AwaitingClients { awaited: Awaited::NOTHING, .. } | StepDownPhase::Releasing => None,
+                StepDownPhase::AwaitingClients { deadline, .. } | StepDownPhase::RemovingLabel { deadline } => {
+                    Some(deadline)
+                }
             },
             CandidateState::Starting
             | CandidateState::Standby

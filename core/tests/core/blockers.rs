@@ -1,6 +1,6 @@
 //! No candidate leads beside keys of the other layout, or in a store that is marked as reset for its epoch.
 
-use bellwether_core::election::etcd::{CallErrorKind, Operation, Vetoes, WatchTarget};
+use bellwether_core::election::etcd::{Blockers, CallErrorKind, Operation, WatchTarget};
 use bellwether_core::election::{AppHealthCheck, NotLeading, Notice, PublicState, Reason, Settings};
 use bellwether_core::ids::{EndpointId, Epoch};
 
@@ -8,9 +8,13 @@ use crate::etcd::EtcdModel;
 use crate::queue::queued;
 use crate::scene::{CandidateTest, HEDGE, K, NANO, RIVAL, RIVAL_LEASE, T, bare};
 
-const VETOES: [(Vetoes, Reason, NotLeading); 2] = [
-    (Vetoes { other_layout: true, reset_in: None, held: None }, Reason::OtherLayout, NotLeading::OtherLayout),
-    (Vetoes { other_layout: false, reset_in: Some(Epoch(0)), held: None }, Reason::StoreReset, NotLeading::StoreReset),
+const VETOES: [(Blockers, Reason, NotLeading); 2] = [
+    (Blockers { other_layout: true, reset_in: None, held: None }, Reason::OtherLayout, NotLeading::OtherLayout),
+    (
+        Blockers { other_layout: false, reset_in: Some(Epoch(0)), held: None },
+        Reason::StoreReset,
+        NotLeading::StoreReset,
+    ),
 ];
 
 fn with_epoch(epoch: u64) -> Settings {
@@ -19,17 +23,17 @@ fn with_epoch(epoch: u64) -> Settings {
 
 #[test]
 fn a_leader_resigns_at_its_next_renewal_and_leads_again_when_the_veto_is_gone() {
-    for (vetoes, reason, why) in VETOES {
+    for (blockers, reason, why) in VETOES {
         for scene in [CandidateTest::new(), queued(1, AppHealthCheck::NotChecked)] {
             let mut scene = scene.leader();
-            scene.etcd.vetoes = vetoes;
+            scene.etcd.blockers = blockers;
             scene.live(K);
             assert_eq!(scene.transitions(), [(PublicState::StandingDown, reason)]);
             assert!(scene.etcd.lock().is_some(), "its answers are still valid");
             scene.settle_answers();
             scene.live(T * 2);
             assert_eq!((scene.etcd.lock(), scene.view().not_leading.as_ref()), (None, Some(&why)));
-            scene.etcd.vetoes = Vetoes::default();
+            scene.etcd.blockers = Blockers::default();
             scene.live(K);
             assert!(scene.leads());
         }
@@ -38,9 +42,9 @@ fn a_leader_resigns_at_its_next_renewal_and_leads_again_when_the_veto_is_gone() 
 
 #[test]
 fn a_claim_that_shows_a_veto_makes_no_leader() {
-    for (vetoes, ..) in VETOES {
+    for (blockers, ..) in VETOES {
         let mut scene = CandidateTest::new().heir();
-        scene.etcd.vetoes = vetoes;
+        scene.etcd.blockers = blockers;
         scene.rival_dies();
         scene.answer_all();
         assert_eq!((scene.transitions(), scene.etcd.lock()), (vec![], None));
@@ -50,7 +54,7 @@ fn a_claim_that_shows_a_veto_makes_no_leader() {
 #[test]
 fn a_vetoed_candidate_never_enters_a_queue() {
     let mut scene = queued(1, AppHealthCheck::NotChecked);
-    scene.etcd.vetoes.other_layout = true;
+    scene.etcd.blockers.other_layout = true;
     let before = scene.etcd.header(EndpointId(0)).revision;
     scene.live(T * 2);
     assert_eq!(scene.etcd.header(EndpointId(0)).revision, before);
@@ -77,7 +81,7 @@ fn a_term_that_is_given_out_again_shows_a_wipe_although_no_revision_went_back() 
     scene.rival_claims(RIVAL, RIVAL_LEASE);
     assert_eq!(scene.etcd.lock().map(|lock| lock.create_revision), Some(token));
     scene.live(K);
-    assert_eq!(scene.etcd.vetoes.reset_in, Some(Epoch(0)));
+    assert_eq!(scene.etcd.blockers.reset_in, Some(Epoch(0)));
 }
 
 /// Returns the store as it was before one read showed it wiped.
@@ -98,7 +102,7 @@ fn a_mark_that_was_lost_is_written_again() {
     scene.answer(Operation::Observe);
     scene.fail(Operation::MarkReset, CallErrorKind::Unavailable);
     scene.live(K);
-    assert_eq!(scene.etcd.vetoes.reset_in, Some(Epoch(0)));
+    assert_eq!(scene.etcd.blockers.reset_in, Some(Epoch(0)));
 }
 
 #[test]
@@ -106,15 +110,15 @@ fn one_answer_of_another_store_leaves_no_mark_in_the_right_one() {
     let mut scene = CandidateTest::with_endpoints(3).heir();
     scene.etcd = read_a_wiped_store(&mut scene);
     scene.live(T * 2);
-    assert_eq!(scene.etcd.vetoes.reset_in, None);
+    assert_eq!(scene.etcd.blockers.reset_in, None);
 }
 
 #[test]
 fn a_veto_is_reported() {
     let notices = [Notice::OtherLayout, Notice::ResetMarkFound { epoch: Epoch(0) }];
-    for ((vetoes, ..), expected) in VETOES.into_iter().zip(notices) {
+    for ((blockers, ..), expected) in VETOES.into_iter().zip(notices) {
         let mut scene = CandidateTest::new().heir();
-        scene.etcd.vetoes = vetoes;
+        scene.etcd.blockers = blockers;
         scene.live(T);
         assert!(scene.told(|notice| *notice == expected) > 0 && scene.view().leader.is_some());
     }
@@ -125,8 +129,8 @@ fn a_barred_candidate_replaces_only_the_mark_of_a_lower_epoch() {
     for (marked, expected) in [(0, 1), (2, 2)] {
         let mut scene = CandidateTest::of(with_epoch(1)).heir();
         scene.etcd.wipe();
-        scene.etcd.vetoes.reset_in = Some(Epoch(marked));
+        scene.etcd.blockers.reset_in = Some(Epoch(marked));
         scene.live(T * 3);
-        assert_eq!(scene.etcd.vetoes.reset_in, Some(Epoch(expected)));
+        assert_eq!(scene.etcd.blockers.reset_in, Some(Epoch(expected)));
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::from_client_error;
 use super::session::Session;
-use crate::election::etcd::{CallError, CallErrorKind, Layout, Vetoes};
+use crate::election::etcd::{Blockers, CallError, CallErrorKind, Layout};
 use crate::ids::Epoch;
 use crate::lock_key::LockKeyName;
 
@@ -51,7 +51,7 @@ impl VetoKeys {
         &self,
         client: &mut Client,
         build: impl Fn(Vec<TxnOp>) -> Txn,
-    ) -> Result<(TxnResponse, Vetoes), CallError> {
+    ) -> Result<(TxnResponse, Blockers), CallError> {
         let (mark, other_layout) = (vec![TxnOp::get(self.lock.reset_mark(), None)], self.other_layout_reads());
         // The first kind needs an optional permission. An observer may also lack that for the second.
         let kinds = match self.lock.layout() {
@@ -69,7 +69,7 @@ impl VetoKeys {
     }
 
     /// Runs a transaction whose last `reads` operations read vetoes.
-    async fn run(&self, client: &mut Client, reads: usize, txn: Txn) -> Result<(TxnResponse, Vetoes), CallError> {
+    async fn run(&self, client: &mut Client, reads: usize, txn: Txn) -> Result<(TxnResponse, Blockers), CallError> {
         let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
         let found = response.op_responses().into_iter().rev().take(reads).flat_map(|read| match read {
             TxnOpResponse::Get(mut read) => read.take_kvs(),
@@ -82,7 +82,7 @@ impl VetoKeys {
             Layout::Key => self.has_queue_key(client, &others).await?,
             Layout::Queue => !others.is_empty(),
         };
-        Ok((response, Vetoes { other_layout, reset_in, held: None }))
+        Ok((response, Blockers { other_layout, reset_in, held: None }))
     }
 
     fn other_layout_reads(&self) -> Vec<TxnOp> {
@@ -139,8 +139,8 @@ impl VetoKeys {
 /// Whether the key has candidates with another layout than that of `lock`.
 pub(super) async fn sees_other_candidates(session: &Session, lock: &LockKeyName) -> Result<bool, CallError> {
     let keys = VetoKeys::new(lock);
-    let (_, vetoes) = keys.read_with(&mut session.client().await?, |reads| Txn::new().and_then(reads)).await?;
-    Ok(vetoes.other_layout)
+    let (_, blockers) = keys.read_with(&mut session.client().await?, |reads| Txn::new().and_then(reads)).await?;
+    Ok(blockers.other_layout)
 }
 
 /// `None` for an announcement, for another version and for invalid values.

@@ -8,7 +8,7 @@ use crate::ids::{EndpointId, LeaseId, Revision};
 
 /// A question for one endpoint. Each gets exactly one [`Finding`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Inquiry {
+pub struct TermEndQuery {
     /// The endpoint that the election uses.
     pub endpoint: EndpointId,
     /// What to find out.

@@ -1,16 +1,16 @@
 //! Which keys count as those of the other layout, and what a user with few permissions sees.
 
 use anyhow::{Result, bail};
-use bellwether::election::etcd::{Body, Call, Layout, MovedKeys, Vetoes};
+use bellwether::election::etcd::{Blockers, Body, Call, Layout, MovedKeys};
 use bellwether::ids::{Epoch, LeaseId};
 use bellwether::stores::etcd::{AuthConfig, EtcdConfig, PasswordSource};
 use etcd_client::{LeaseGrantOptions, Permission};
 
 use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, TTL, lock_key, plain, read_election, server};
 
-async fn vetoes(adapter: &mut Adapter) -> Result<Vetoes> {
+async fn blockers(adapter: &mut Adapter) -> Result<Blockers> {
     match adapter.call(Call::Confirm).await?.body {
-        Body::Confirmed { vetoes, .. } => Ok(vetoes),
+        Body::Confirmed { blockers, .. } => Ok(blockers),
         other => bail!("{other:?}"),
     }
 }
@@ -24,10 +24,10 @@ async fn only_a_key_that_is_named_after_its_lease_belongs_to_a_queue() -> Result
         server.put(&format!("{LOCK}/{name}"), "", LEASE.0).await?;
     }
     for lease in [0x1, i64::MAX, 0xaff, 0xb, 0xcaff, 0xcb, 0xfff] {
-        assert_eq!(vetoes(&mut adapter).await?, Vetoes::default());
+        assert_eq!(blockers(&mut adapter).await?, Blockers::default());
         client.lease_grant(600, Some(LeaseGrantOptions::new().with_id(lease))).await?;
         server.put(&format!("{LOCK}/{lease:x}"), "", lease).await?;
-        assert!(vetoes(&mut adapter).await?.other_layout, "{lease:x}");
+        assert!(blockers(&mut adapter).await?.other_layout, "{lease:x}");
         server.revoke(lease).await?;
     }
     Ok(())
@@ -51,7 +51,7 @@ async fn permissions_for_the_keys_of_the_election_are_enough() -> Result<()> {
     read_election(&config("queue"), &lock_key().with(Layout::Queue), CALL_TIMEOUT).await?;
     assert_eq!(adapter.guarded_claim(LEASE).await?, (true, None));
     adapter.call(Call::MarkReset { epoch: Epoch(3) }).await?;
-    assert_eq!(vetoes(&mut adapter).await?.reset_in, Some(Epoch(3)));
+    assert_eq!(blockers(&mut adapter).await?.reset_in, Some(Epoch(3)));
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! Keys that forbid leading: those of the other layout, and the mark of a reset store.
 
-use bellwether_core::election::etcd::Vetoes;
+use bellwether_core::election::etcd::Blockers;
 use bellwether_core::ids::Revision;
 
 use super::{EtcdJudge, InvariantResult, broken};
@@ -9,7 +9,7 @@ use crate::world::Node;
 /// The vetoes in the store, and the time and revision of their last change.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StandingVetoes {
-    vetoes: Vetoes,
+    blockers: Blockers,
     since: u64,
     revision: Revision,
 }
@@ -21,16 +21,19 @@ impl EtcdJudge {
         &mut self,
         now: u64,
         nodes: &[Node],
-        vetoes: Vetoes,
+        blockers: Blockers,
         revision: Revision,
     ) -> InvariantResult {
-        let vetoes = Vetoes { held: None, ..vetoes };
-        self.facts.vetoes.take_if(|standing| standing.vetoes != vetoes);
-        let standing = *self.facts.vetoes.get_or_insert(StandingVetoes { vetoes, since: now, revision });
+        let blockers = Blockers { held: None, ..blockers };
+        self.facts.blockers.take_if(|standing| standing.blockers != blockers);
+        let standing = *self.facts.blockers.get_or_insert(StandingVetoes { blockers, since: now, revision });
         for one in self.answering() {
-            let applies = vetoes.other_layout || vetoes.reset_in.is_some_and(|epoch| epoch >= one.term.epoch);
+            let applies = blockers.other_layout || blockers.reset_in.is_some_and(|epoch| epoch >= one.term.epoch);
             if applies && (one.term.token > standing.revision || now > standing.since + nodes[one.node].lease_life()) {
-                return broken("no_leader_against_a_veto", format!("{} leads {} with {vetoes:?}", one.node, one.term));
+                return broken(
+                    "no_leader_against_a_veto",
+                    format!("{} leads {} with {blockers:?}", one.node, one.term),
+                );
             }
         }
         Ok(())
