@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use crate::protections::Protection;
+use crate::time::Instant;
 use crate::timings::Timings;
 
 /// Ends the message about a request that a second try has overtaken. The store works, so the request is worth repeating.
@@ -58,5 +59,26 @@ impl ResponseTime {
     /// How long a process that ends tries to release its lock.
     pub(crate) fn last_release_time(self, timings: &Timings) -> Duration {
         timings.last_release_time().max(self.of_two_round_trips().min(response_limit(timings.attempt_timeout())))
+    }
+}
+
+/// When a request is overdue, and when its response no longer counts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timeouts {
+    pub overdue_after: Duration,
+    limit: Duration,
+}
+
+impl Timeouts {
+    pub fn new(attempt_timeout: Duration, response_time: ResponseTime) -> Self {
+        Self { overdue_after: response_time.overdue_after(attempt_timeout), limit: response_limit(attempt_timeout) }
+    }
+
+    pub fn overdue_at(self, sent: Instant) -> Instant {
+        sent.after(self.overdue_after)
+    }
+
+    pub fn given_up_at(self, sent: Instant) -> Instant {
+        sent.after(self.limit)
     }
 }

@@ -1,193 +1,145 @@
-//! The lock as a key in etcd, attached to a lease that is kept alive.
+//! The leader lock as a key in etcd, attached to a lease that is kept alive. The main job has four parts:
 //!
-//! The candidate that creates the key holds the lock. The candidates form a line: each has its own key, attached to its
-//! lease. The first candidate in the line claims the lock when it is free. In a queue this is different: see
-//! `queue.rs`.
+//! 1. `lease/` gets a lease, and holds its state.
+//! 2. `campaign/` claims the lock key when it is free.
+//! 3. `renewal.rs` keeps the lease alive, and extends the leadership deadline.
+//! 4. `release.rs` deletes the lock key after a step-down.
+//!
+//! They build on `line/` (each candidate's own key, and who claims first), `observation/` (reads and watches of the
+//! lock key) and `requests/` (endpoints, retries and responses). `status/` only reports. Each of the other folders
+//! serves one option or one kind of fault. Start with [`EtcdLock::advance`].
 
-mod amendment;
-mod announcement;
-mod answers;
-mod appointment;
+// The main job.
 mod campaign;
-mod contact;
-mod deleted_lock;
-mod deputy;
-mod direct_requests;
-mod endpoints;
-mod history;
-mod invitation;
-mod leader_address;
 mod lease;
-mod lease_end;
-mod lease_move;
-mod line;
-mod line_check;
-mod observation;
-mod observed_state;
-mod own_key;
-mod pending_requests;
-mod probes;
-mod queue;
-mod read_schedule;
-mod registration;
 mod release;
-mod removals;
 mod renewal;
-mod reset;
-mod resume;
-mod saved_state;
-mod standby_lease;
+
+// What the main job builds on.
+mod line;
+mod observation;
+mod requests;
 mod status;
-mod stores;
-mod successor;
-mod term_ends;
-mod timeouts;
-mod veto;
-mod watches;
+
+// Options and faults.
+mod damaged_store;
+mod deputy;
+mod queue;
+mod resume;
+mod switchover;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::contract::{DesiredState, LeadershipLink, LockTask, LockUpdate};
-use super::etcd::{Alarms, Call, CallError, CallErrorKind, EtcdEvent, EtcdKeys, Operation, WatchedChange};
+use super::etcd::{Alarms, EtcdEvent, EtcdKeys, WatchedChange};
 use super::notice::Notice;
 use super::outbox::Outbox;
 use super::settings::{LockKind, Settings};
 use super::term_log::TermLog;
 use super::view::{CandidateView, EndpointView};
-use crate::ids::{EndpointId, Revision};
 use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
-use announcement::AnnouncementState;
 use campaign::Campaign;
-use contact::Contact;
-use deleted_lock::DeletedLock;
-use deputy::LeaderKey;
-use direct_requests::DirectRequests;
-use endpoints::EndpointPool;
-use history::History;
-use invitation::Invitation;
-use leader_address::LeaderAddress;
-use lease::{Lease, LeaseState};
-use lease_move::KnownRaftTerm;
+use damaged_store::DamageChecks;
+use deputy::DeputyState;
+use lease::{KnownRaftTerm, LeaseState};
+use line::{Announcement, ObservedLine, OwnKey, SkippableReads};
 pub use line::{Rank, order_of_claims};
-use line_check::LineCheck;
-use observed_state::{ObservedLine, ObservedLock};
-use own_key::OwnKey;
-use pending_requests::{PendingRequests, RequestSender};
+use observation::{ObservedLock, ReadSchedule};
+use queue::QueueAbsence;
 pub use queue::drop_second_keys;
-use read_schedule::ReadSchedule;
-use release::ReleaseState;
-use resume::Recovering;
-use stores::StoreComparison;
-use successor::KnownSuccessor;
-use term_ends::TermEnds;
-use timeouts::Timeouts;
-use veto::KnownVeto;
-use watches::Watches;
+use release::Release;
+use requests::{DirectRequests, EndpointPool, PendingRequests, Reachability, Watches};
+use resume::RecoveryState;
+use status::{LeaderAddress, TermEnds};
+use switchover::Switchover;
 
-/// The lock as this candidate knows it, and the state that is needed to win, keep and release it. Each part keeps its
-/// own fields right. The methods of this type say what one part means for the others.
+/// The lock as this candidate knows it, and the state that is needed to acquire, renew and release it. Each folder adds
+/// methods to this type, and keeps its own state behind private fields.
 #[derive(Clone, Debug)]
 pub(super) struct EtcdLock {
     settings: Arc<Settings>,
-    keys: EtcdKeys,
+    etcd: EtcdKeys,
     pub(super) out: Outbox,
     pub(super) terms: Box<TermLog>,
     link: LeadershipLink,
 
-    // What this candidate holds, and what it does with it.
+    // The main job.
     lease: LeaseState,
-    own_key: OwnKey,
-    recovering: Recovering,
-    campaign: Campaign,
-    announcement: AnnouncementState,
-    release_state: ReleaseState,
-    /// The lease that is being released may have the lock, also if this process has no term.
-    releases_claim: bool,
-    /// When a leader that seeks a successor reads the line.
-    survey_at: Instant,
-    invitation: Option<Invitation>,
-    /// The newest version of its key that a write with a deputy was sent to replace.
-    naming_replaces: Revision,
-    /// Its pod is a Job's, and it stays out of a queue that others may want.
-    gives_way: bool,
-
-    // What it knows of the store.
-    observed_lock: ObservedLock,
-    deleted: DeletedLock,
-    line: ObservedLine,
-    successor: KnownSuccessor,
-    /// The last version of a lock key after which the announcement was read.
-    rewritten_at: Option<Revision>,
-    leader_address: Option<LeaderAddress>,
-    leader_key: Option<LeaderKey>,
-    veto: KnownVeto,
-    line_check: LineCheck,
-    alarms: Alarms,
-    history: History,
     raft_term: Option<KnownRaftTerm>,
-    term_ends: Box<TermEnds>,
+    campaign: Campaign,
+    release: Release,
 
-    // How it asks the store.
+    // `line/` and `observation/`.
+    own_key: OwnKey,
+    line: ObservedLine,
+    skippable_reads: SkippableReads,
+    announcement: Option<Announcement>,
+    observed_lock: ObservedLock,
+    reads: ReadSchedule,
+
+    // `requests/`.
     endpoints: EndpointPool,
-    comparison: StoreComparison,
-    contact: Contact,
-    /// Of the first response to a call. Probes do not count, because they also go to members that are not in use.
-    pub(super) response_time: ResponseTime,
     pending: PendingRequests,
     direct: DirectRequests,
     watches: Watches,
-    reads: ReadSchedule,
+    reachability: Reachability,
+    alarms: Alarms,
+    /// How long the last request took. Probes do not count, because they also go to members that are not in use.
+    pub(super) response_time: ResponseTime,
+
+    // `status/`.
+    leader_address: Option<LeaderAddress>,
+    term_ends: Box<TermEnds>,
+
+    // Options and faults: one field for each folder.
+    switchover: Switchover,
+    queue: QueueAbsence,
+    deputy: DeputyState,
+    recovery: RecoveryState,
+    damage: DamageChecks,
 }
 
 impl EtcdLock {
     pub(super) fn new(settings: Arc<Settings>, desired: DesiredState, now: ClockReading, mut out: Outbox) -> Self {
-        let LockKind::Etcd(keys) = settings.lock else { unreachable!("the settings are of another lock") };
-        let endpoints = EndpointPool::new(now.boot, keys.endpoints, &mut out.random);
-        let recovering = Recovering::of(settings.recovery.clone());
+        let LockKind::Etcd(etcd) = settings.lock else { unreachable!("the settings are of another lock") };
+        let endpoints = EndpointPool::new(now.boot, etcd.endpoints, &mut out.random);
+        let recovery = RecoveryState::of(settings.recovery.clone());
         Self {
             settings,
-            keys,
+            etcd,
             out,
             terms: Box::default(),
             link: LeadershipLink::new(desired),
             lease: LeaseState::None,
-            own_key: OwnKey::default(),
-            recovering,
-            campaign: Campaign::default(),
-            announcement: AnnouncementState::None,
-            release_state: ReleaseState::None,
-            releases_claim: false,
-            survey_at: now.boot,
-            invitation: None,
-            naming_replaces: Revision(0),
-            gives_way: false,
-            observed_lock: ObservedLock::unknown(),
-            deleted: DeletedLock::default(),
-            line: ObservedLine::UNKNOWN,
-            successor: KnownSuccessor::None,
-            rewritten_at: None,
-            leader_address: None,
-            leader_key: None,
-            veto: KnownVeto::default(),
-            line_check: LineCheck::default(),
-            alarms: Alarms::default(),
-            history: History::EMPTY,
             raft_term: None,
-            term_ends: Box::default(),
+            campaign: Campaign::default(),
+            release: Release::default(),
+            own_key: OwnKey::default(),
+            line: ObservedLine::UNKNOWN,
+            skippable_reads: SkippableReads::default(),
+            announcement: None,
+            observed_lock: ObservedLock::unknown(),
+            reads: ReadSchedule::new(now.boot),
             endpoints,
-            comparison: StoreComparison::new(now.boot),
-            contact: Contact::default(),
-            response_time: ResponseTime::default(),
             pending: PendingRequests::default(),
             direct: DirectRequests::default(),
             watches: Watches::default(),
-            reads: ReadSchedule::new(now.boot),
+            reachability: Reachability::default(),
+            alarms: Alarms::default(),
+            response_time: ResponseTime::default(),
+            leader_address: None,
+            term_ends: Box::default(),
+            switchover: Switchover::new(now.boot),
+            queue: QueueAbsence::default(),
+            deputy: DeputyState::INITIAL,
+            recovery,
+            damage: DamageChecks::new(now.boot),
         }
     }
 
-    /// Handles an answer of etcd, or an event of a connection to it.
+    /// Handles a response of etcd, or an event of a connection to it.
     pub(super) fn handle_event(&mut self, now: ClockReading, event: EtcdEvent) {
         if let Some(header) = event.header() {
             self.note_revision(&event, header);
@@ -198,9 +150,9 @@ impl EtcdLock {
             EtcdEvent::WatchChanged { change: WatchedChange::LockPut(_) | WatchedChange::Deleted(_), .. }
         );
         match event {
-            EtcdEvent::Responded { id, result } => self.on_answered(now, id, result),
+            EtcdEvent::Responded { id, result } => self.on_response(now, id, result),
             EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds } => {
-                self.on_keep_alive_answered(now, stream, header, ttl_seconds);
+                self.on_keep_alive_response(now, stream, header, ttl_seconds);
             }
             EtcdEvent::StreamEnded { stream, error } => self.on_stream_ended(now, stream, error),
             EtcdEvent::WatchCreated { watch, header } => self.on_watch_created(now, watch, header),
@@ -231,43 +183,69 @@ impl EtcdLock {
         self.link.desired != before
     }
 
-    /// The next report for leadership.
     pub(super) fn poll_update(&mut self) -> Option<LockUpdate> {
-        let deadlines = self.held_lease().and_then(Lease::deadlines);
+        let deadlines = self.deadlines();
         self.link.poll(deadlines)
     }
 
-    /// Gives up everything that has timed out or is vetoed. Runs before anything new is decided.
+    /// Gives up every request that has timed out, and every term that cannot go on. Runs before anything new is
+    /// decided.
     pub(super) fn expire(&mut self, now: ClockReading) {
         self.expire_requests(now);
         self.expire_probes(now);
         self.expire_attempts(now);
         self.expire_watches(now);
         self.advance_recovery(now);
-        self.obey_veto(now);
+        self.resign_if_blocked(now);
     }
 
-    /// Starts everything that the desired state needs and that is not in place yet.
+    /// Starts everything that the desired state needs and that is not in place yet. Each step looks at the current
+    /// state, and does nothing if it has nothing to do. A step marked "only" can be skipped at a first reading.
     pub(super) fn advance(&mut self, now: ClockReading) {
+        // Nothing may be renewed or claimed on outdated grounds.
+        self.check_eligibility(now);
+        // The renewal is queued before other requests, and the claim needs the lease and the candidate key.
+        self.keep_lease_and_keys(now);
+        // Both writes compare the candidate key, so they wait for a move that the group above has just begun.
+        self.update_candidate_key(now);
+        self.observe_and_claim(now);
+        // These reads come after the claim, because a failover waits for the claim.
+        self.advance_switchover(now);
+        self.find_leader_address(now); // Only with a leader port.
+        // Retries come last, so that no request is repeated that a step above has given up.
+        self.maintain_requests(now);
+    }
+
+    fn check_eligibility(&mut self, now: ClockReading) {
         self.withdraw_if_ineligible(now);
-        self.advance_stores(now);
-        self.note_idle_lock(now);
-        self.retire_lease(now);
+        self.compare_stores(now); // Only with several endpoints.
+        self.note_unused_lock(now); // May bring the next renewal forward.
+        self.retire_lease(now); // Only with a deputy.
+    }
+
+    fn keep_lease_and_keys(&mut self, now: ClockReading) {
         self.advance_lease(now);
         self.advance_registration(now);
-        self.advance_deleted_lock(now);
-        self.advance_move(now);
-        self.advance_appointment(now);
-        self.advance_amendment(now);
-        self.advance_deputy(now);
-        self.advance_announcement(now);
+        self.advance_deleted_lock(now); // Only after somebody has deleted a key.
+        self.advance_move(now); // Only after an election inside etcd, or with a deputy.
+    }
+
+    fn update_candidate_key(&mut self, now: ClockReading) {
+        self.advance_appointment(now); // Only with a deputy. It goes first, because leadership can depend on it.
+        self.update_own_record(now);
+    }
+
+    fn observe_and_claim(&mut self, now: ClockReading) {
+        self.advance_deputy(now); // Only with a deputy.
+        self.advance_announcement(now); // May ask for a read, which the next step sends.
         self.advance_observation(now);
         self.advance_campaign(now);
-        self.advance_invitation(now);
-        self.advance_successor(now);
+    }
+
+    fn maintain_requests(&mut self, now: ClockReading) {
         self.advance_probes(now);
         self.send_due(now);
-        self.advance_contact(now);
+        self.update_reachability(now);
     }
 
     /// When [`expire`](Self::expire) or [`advance`](Self::advance) is due next.
@@ -277,17 +255,16 @@ impl EtcdLock {
             self.held_lease().and_then(|lease| lease.renewals.deadline(timeouts, self.renewal_interval())),
             self.pending.deadline(timeouts),
             self.probe_deadline(),
-            self.comparison.absent_until(),
+            self.queue_deadline(),
             self.observation_deadline(),
             self.campaign_deadline(),
             self.deleted_lock_deadline(),
             self.announcement_deadline(),
-            self.survey_deadline(),
-            self.invitation_deadline(),
+            self.switchover_deadline(),
             self.deputy_deadline(),
             self.retirement_deadline(),
-            self.release_state.deadline(),
-            self.contact.deadline(self.attempt_timeout()),
+            self.release.deadline(),
+            self.reachability.deadline(self.attempt_timeout()),
             self.recovery_deadline(),
         ]
         .into_iter()
@@ -296,7 +273,7 @@ impl EtcdLock {
     }
 
     /// Whether the lock key is attached to this candidate's lease, as far as is known.
-    pub(super) fn is_held(&self) -> bool {
+    pub(super) fn holds_lock(&self) -> bool {
         self.held_lease().is_some_and(|lease| self.observed_lock.attached_to(lease.id()).is_some())
     }
 
@@ -320,16 +297,6 @@ impl EtcdLock {
         self.settings.timings.attempt_timeout()
     }
 
-    fn timeouts(&self) -> Timeouts {
-        Timeouts::new(self.attempt_timeout(), self.response_time)
-    }
-
-    /// Whether this candidate leaves an etcd that does not answer to the leaders, which have more to lose.
-    fn backs_off(&self) -> bool {
-        let is_urgent = !self.link.is_follower() || self.is_held() || self.is_resuming();
-        self.contact.is_unreachable() && !is_urgent
-    }
-
     fn lease_ttl(&self) -> Duration {
         self.settings.timings.lease_ttl()
     }
@@ -337,39 +304,4 @@ impl EtcdLock {
     fn report(&mut self, notice: Notice) {
         self.out.report(notice);
     }
-
-    fn request(&mut self, now: ClockReading, call: Call) {
-        let (pending, mut sender) = self.sender(now);
-        pending.request(&mut sender, call);
-    }
-
-    fn send_due(&mut self, now: ClockReading) {
-        let (pending, mut sender) = self.sender(now);
-        pending.send_due(&mut sender);
-    }
-
-    fn sender(&mut self, now: ClockReading) -> (&mut PendingRequests, RequestSender<'_>) {
-        let sender = RequestSender {
-            now,
-            floor: self.history.revision(),
-            attempt_timeout: self.settings.timings.attempt_timeout(),
-            hedge_delay: self.settings.timings.hedge_delay(),
-            expected_max: self.response_time.expected_max(),
-            backs_off: self.backs_off(),
-            queued: self.queue_lease(),
-            removals: self.removals(),
-            endpoints: &self.endpoints,
-            out: &mut self.out,
-        };
-        (&mut self.pending, sender)
-    }
-}
-
-/// The error of a request that has timed out.
-fn timeout_error() -> CallError {
-    CallError { kind: CallErrorKind::Timeout, message: "no answer within the attempt timeout".into() }
-}
-
-fn failure(endpoint: EndpointId, operation: Operation, error: CallError) -> Notice {
-    Notice::EtcdFailed { endpoint, operation, kind: error.kind, message: error.message }
 }

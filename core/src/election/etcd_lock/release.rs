@@ -1,10 +1,14 @@
-//! Releases the lock by deleting its key, the smallest write for etcd. A process that ends then also revokes its lease.
+//! Releases the lock, after leadership has waited for the 200 responses, the work and the pod's label.
+//!
+//! An ordinary release goes from `release` through `delete_or_revoke` to `on_own_delete_succeeded`. It deletes the lock
+//! key, which is the smallest write for etcd. A process that shuts down then also revokes its lease. Each step has a
+//! timeout, after which `advance_release` tries the next method.
 
 use std::time::Duration;
 
 use super::EtcdLock;
 use super::lease::{Lease, LeaseState, LeaseUse};
-use super::watches::Watched;
+use super::requests::WatchPurpose;
 use crate::election::contract::LockStatus;
 use crate::election::etcd::{Call, Operation};
 use crate::election::notice::Notice;
@@ -18,84 +22,93 @@ use crate::time::{ClockReading, Instant};
 /// this.
 const REVOKE_DELAY: Duration = Duration::from_millis(20);
 
-/// The progress of a release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ReleaseState {
-    /// No release is in progress.
-    None,
-    /// A move is not answered, so it is not known which lease has the lock. At the deadline the new one is revoked.
-    Moving { deadline: Instant },
-    /// The lease of an unanswered move is being revoked, and the old one is released next. At the deadline both are left
-    /// to expire.
-    RevokingNext { lease: LeaseId, deadline: Instant },
-    /// The successor is being written. At the deadline the lock is released without one.
-    Naming { deadline: Instant },
-    /// The lock is being released. At each deadline the next method follows: delete the key, revoke the lease, let it
-    /// expire.
-    Lock { deadline: Instant },
-    /// The lock is free, and the lease protects nothing any more. While the lease is held, `at` is when to revoke it.
-    /// After that, `at` is the deadline for the answer.
-    Lease { at: Instant },
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Release {
+    /// While a release is in progress: its step, and when that step times out.
+    step: Option<(ReleaseStep, Instant)>,
+    /// The lock key may be attached to the lease that is being given up, even if this process has no term.
+    may_hold_lock: bool,
 }
 
-impl ReleaseState {
-    pub(super) const fn deadline(self) -> Option<Instant> {
-        match self {
-            Self::None => None,
-            Self::Moving { deadline: at }
-            | Self::RevokingNext { deadline: at, .. }
-            | Self::Naming { deadline: at }
-            | Self::Lock { deadline: at }
-            | Self::Lease { at } => Some(at),
-        }
+/// What a release waits for. An ordinary release has only the step `FreeingLock`, and then `EndingLease` at shutdown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ReleaseStep {
+    /// The keys are moving to a new lease, so either lease may have the lock key. On a timeout the new one is revoked.
+    AwaitingMove,
+    /// This new lease is being revoked, and the old lease is released next. On a timeout both are left to expire.
+    RevokingNext(LeaseId),
+    /// The successor's name is being written. On a timeout the lock is released without a successor.
+    NamingSuccessor,
+    /// After each timeout the next of three methods follows: delete the lock key, revoke the lease, let it expire.
+    FreeingLock,
+    /// The lock is free. The lease is revoked at the first timeout, and left to expire at the second.
+    EndingLease,
+}
+
+impl Release {
+    pub(super) const fn set_may_hold_lock(&mut self, may_hold_lock: bool) {
+        self.may_hold_lock = may_hold_lock;
+    }
+
+    pub(super) fn deadline(self) -> Option<Instant> {
+        self.step.map(|(_, deadline)| deadline)
+    }
+
+    fn is_at(self, step: ReleaseStep) -> bool {
+        self.step.is_some_and(|(current, _)| current == step)
+    }
+
+    const fn enter(&mut self, step: ReleaseStep, deadline: Instant) {
+        self.step = Some((step, deadline));
     }
 }
 
 impl EtcdLock {
+    /// Starts the release. With `leave`, the process shuts down, so it also gives up its lease and its place in the
+    /// line.
     pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
-        let is_mine = self.held_lease().is_some_and(Lease::has_held_key)
+        let has_own_keys = self.held_lease().is_some_and(Lease::has_held_key)
             && self.observed_lock.lock().is_some_and(|lock| lock.holder == self.settings.identity);
-        let is_inherited = self.is_recovering() || self.is_resuming();
-        self.releases_claim |= leave && (is_mine || is_inherited || self.pending.is_pending(Operation::Claim));
+        let is_inherited = self.is_recovery_pending() || self.is_resuming();
+        self.release.may_hold_lock |=
+            leave && (has_own_keys || is_inherited || self.pending.is_pending(Operation::Claim));
         let successor = self.link.named_successor().filter(|_| !self.is_queue()).cloned();
-        match (self.release_state, self.link.status, self.held_lease(), successor) {
-            // The process was told to stop meanwhile. The next step takes that into account.
-            (ReleaseState::Moving { .. } | ReleaseState::Naming { .. }, ..) => {}
-            (ReleaseState::RevokingNext { lease, deadline }, ..) => {
-                let deadline = deadline.min(self.release_deadline(now, leave));
-                self.release_state = ReleaseState::RevokingNext { lease, deadline };
+        match (self.release.step, self.link.status, self.held_lease(), successor) {
+            // A shutdown has begun during a release. The next step reads `is_leaving`, so nothing changes now.
+            (Some((ReleaseStep::AwaitingMove | ReleaseStep::NamingSuccessor, _)), ..) => {}
+            (Some((step @ ReleaseStep::RevokingNext(_), deadline)), ..) => {
+                self.release.enter(step, deadline.min(self.release_deadline(now, leave)));
             }
-            (ReleaseState::None, ..) if self.lease_in_doubt().is_some() => {
-                self.release_state = ReleaseState::Moving { deadline: self.timeouts().overdue_at(now.boot) };
+            (None, ..) if self.pending_move_target().is_some() => {
+                self.release.enter(ReleaseStep::AwaitingMove, self.timeouts().overdue_at(now.boot));
             }
-            (ReleaseState::None, LockStatus::Holding(Term { token, .. }), Some(held), Some(successor)) => {
-                let (id, version) = (held.id(), held.version_of(token));
-                self.release_state = ReleaseState::Naming { deadline: self.timeouts().overdue_at(now.boot) };
+            (None, LockStatus::Holding(Term { token, .. }), Some(held), Some(successor)) => {
+                let (id, version) = (held.id(), held.lock_key_version(token));
+                self.release.enter(ReleaseStep::NamingSuccessor, self.timeouts().overdue_at(now.boot));
                 self.on_successor_read(token, Some(successor.clone()));
                 self.request(now, Call::NameSuccessor { lease: id, token, version, successor });
             }
-            _ => self.free_lock(now, leave),
+            _ => self.delete_or_revoke(now, leave),
         }
     }
 
     pub(super) fn on_successor_written(&mut self, now: ClockReading) {
         self.pending.give_up(Operation::NameSuccessor);
-        if let ReleaseState::Naming { .. } = self.release_state {
-            self.free_lock(now, self.link.is_leaving());
+        if self.release.is_at(ReleaseStep::NamingSuccessor) {
+            self.delete_or_revoke(now, self.link.is_leaving());
         }
     }
 
-    fn free_lock(&mut self, now: ClockReading, leave: bool) {
+    fn delete_or_revoke(&mut self, now: ClockReading, leave: bool) {
         if let Some(not_before) = self.give_up_recovery(now) {
-            let patience =
-                if leave { self.settings.timings.last_release_time() } else { self.timeouts().overdue_after };
-            self.release_state = ReleaseState::Lock { deadline: not_before.after(patience) };
+            let timeout = if leave { self.settings.timings.last_release_time() } else { self.timeouts().overdue_after };
+            self.release.enter(ReleaseStep::FreeingLock, not_before.after(timeout));
             return;
         }
-        match (self.link.status, self.held_lease().map(Lease::id)) {
+        match (self.link.status, self.lease_id()) {
             (LockStatus::Holding(term), Some(id)) => {
-                let patience = if leave { self.timeouts().overdue_after } else { self.lease_ttl() };
-                self.release_state = ReleaseState::Lock { deadline: now.boot.after(patience) };
+                let timeout = if leave { self.timeouts().overdue_after } else { self.lease_ttl() };
+                self.release.enter(ReleaseStep::FreeingLock, now.boot.after(timeout));
                 self.delete_lock(now, term.token, id);
             }
             (LockStatus::Unknown | LockStatus::NoTerm, _) | (LockStatus::Holding(_), None) if leave => {
@@ -105,14 +118,15 @@ impl EtcdLock {
         }
     }
 
-    /// A candidate key on the long lease goes in the same write. If this process died before a second one, that key would
-    /// keep the next process out of the line for minutes.
+    /// Deletes the lock key if it still has this `create_revision` and this lease. With a deputy, the same write
+    /// deletes the candidate key, whose long lease would otherwise keep a restarted process out of the line for
+    /// minutes.
     pub(super) fn delete_lock(&mut self, now: ClockReading, create_revision: Revision, lease: LeaseId) {
-        let leaves_line = self.use_of_standby() == LeaseUse::Waiting && self.lease_use() != Some(LeaseUse::Waiting);
+        let leaves_line = self.standby_lease_use() == LeaseUse::Standby && self.lease_use() != Some(LeaseUse::Standby);
         self.request(now, Call::DeleteLock { create_revision, lease, leaves_line });
     }
 
-    /// A process that stays tries until the lease would have expired anyway.
+    /// When to stop trying. A process that keeps running tries until the lease would have expired anyway.
     fn release_deadline(&self, now: ClockReading, leave: bool) -> Instant {
         now.boot.after(if leave { self.settings.timings.last_release_time() } else { self.lease_ttl() })
     }
@@ -120,12 +134,12 @@ impl EtcdLock {
     /// Revokes the lease, which releases everything attached to it.
     fn release_with_lease(&mut self, now: ClockReading) {
         let may_hold_lock = matches!(self.link.status, LockStatus::Holding(_))
-            || self.held_lease().map_or(self.releases_claim, |lease| lease.usage() != LeaseUse::Waiting);
-        let patience =
+            || self.held_lease().map_or(self.release.may_hold_lock, |lease| lease.usage() != LeaseUse::Standby);
+        let timeout =
             if may_hold_lock { self.settings.timings.last_release_time() } else { self.timeouts().overdue_after };
-        self.release_state = ReleaseState::Lock { deadline: now.boot.after(patience) };
+        self.release.enter(ReleaseStep::FreeingLock, now.boot.after(timeout));
         if let LeaseState::Granting(..) = self.lease {
-            // No key is attached to it yet. If etcd still grants the lease, it expires by itself.
+            // The lease has no keys yet. If etcd still grants it, it expires by itself.
             self.drop_lease();
         }
         self.revoke_lease(now);
@@ -134,85 +148,73 @@ impl EtcdLock {
         }
     }
 
-    /// Continues a release when its deadline has passed.
+    /// Continues a release whose step has timed out, or whose awaited move has ended.
     pub(in crate::election) fn advance_release(&mut self, now: ClockReading) {
-        match (self.release_state, &self.lease) {
-            (ReleaseState::Moving { deadline }, _) if now.boot >= deadline || self.lease_in_doubt().is_none() => {
-                self.release_after_move(now);
+        let Some((step, deadline)) = self.release.step else { return };
+        let has_moved = step == ReleaseStep::AwaitingMove && self.pending_move_target().is_none();
+        if now.boot < deadline && !has_moved {
+            return;
+        }
+        match step {
+            ReleaseStep::AwaitingMove => self.release_after_move(now),
+            ReleaseStep::RevokingNext(_) => self.finish_release(false),
+            ReleaseStep::NamingSuccessor => self.on_successor_written(now),
+            // No keep-alive renews the lease any more, so the lease is gone or will expire.
+            ReleaseStep::FreeingLock if self.held_lease().is_none() => self.finish_release(false),
+            ReleaseStep::EndingLease if self.held_lease().is_none() => self.leave_election(),
+            // The result of the delete is not known. A revoke of the lease cannot be ambiguous.
+            ReleaseStep::FreeingLock if self.link.is_leaving() => self.release_with_lease(now),
+            ReleaseStep::FreeingLock => {
+                self.release.enter(step, now.boot.after(self.lease_ttl()));
+                self.revoke_lease(now);
             }
-            (ReleaseState::RevokingNext { deadline, .. }, _) if now.boot >= deadline => self.finish_release(false),
-            (ReleaseState::Naming { deadline }, _) if now.boot >= deadline => self.on_successor_written(now),
-            (ReleaseState::Lock { deadline }, lease) if now.boot >= deadline => match lease {
-                // The result of the delete is not known. Revoke the lease instead: that cannot be ambiguous.
-                LeaseState::Held(_) if self.link.is_leaving() => self.release_with_lease(now),
-                LeaseState::Held(_) => {
-                    self.release_state = ReleaseState::Lock { deadline: now.boot.after(self.lease_ttl()) };
-                    self.revoke_lease(now);
-                }
-                // No keep-alive renews the lease any more: it does not exist, or it will expire soon.
-                LeaseState::None | LeaseState::Granting(..) | LeaseState::Revoking(_) => self.finish_release(false),
-            },
-            (ReleaseState::Lease { at }, lease) if now.boot >= at => match lease {
-                LeaseState::Held(_) => {
-                    self.release_state = ReleaseState::Lease { at: self.timeouts().overdue_at(now.boot) };
-                    self.revoke_lease(now);
-                }
-                // No candidate waits for anything that is attached to the lease: it expires by itself.
-                LeaseState::None | LeaseState::Granting(..) | LeaseState::Revoking(_) => self.leave(),
-            },
-            (
-                ReleaseState::None
-                | ReleaseState::Moving { .. }
-                | ReleaseState::RevokingNext { .. }
-                | ReleaseState::Naming { .. }
-                | ReleaseState::Lock { .. }
-                | ReleaseState::Lease { .. },
-                _,
-            ) => {}
+            ReleaseStep::EndingLease => {
+                self.release.enter(step, self.timeouts().overdue_at(now.boot));
+                self.revoke_lease(now);
+            }
         }
     }
 
     fn release_after_move(&mut self, now: ClockReading) {
         if let Some(lease) = self.give_up_move() {
             let deadline = self.release_deadline(now, self.link.is_leaving());
-            self.release_state = ReleaseState::RevokingNext { lease, deadline };
+            self.release.enter(ReleaseStep::RevokingNext(lease), deadline);
             self.request(now, Call::Revoke { lease });
         } else {
-            self.release_state = ReleaseState::None;
+            self.release.step = None;
             self.release(now, self.link.is_leaving());
         }
     }
 
     pub(super) fn on_next_lease_revoked(&mut self, revoked: LeaseId) {
-        if let ReleaseState::RevokingNext { lease, deadline } = self.release_state
-            && lease == revoked
-        {
-            self.release_state = ReleaseState::Moving { deadline };
+        if let Some((step, _)) = self.release.step.as_mut().filter(|it| it.0 == ReleaseStep::RevokingNext(revoked)) {
+            *step = ReleaseStep::AwaitingMove;
         }
     }
 
-    /// The conditional delete has a definite answer: the key of that claim does not exist any more, or has lost this lease.
-    pub(super) fn on_lock_deleted_by_me(&mut self, now: ClockReading, deleted: Revision, lease: LeaseId) {
+    /// etcd has applied the conditional delete. So the lock key with the `create_revision` `deleted` is gone, or is no
+    /// longer attached to `lease`.
+    pub(super) fn on_own_delete_succeeded(&mut self, now: ClockReading, deleted: Revision, lease: LeaseId) {
         self.on_own_held_key_deleted(now, deleted);
-        if self.link.is_leaving() && matches!(self.release_state, ReleaseState::Lock { .. }) {
+        if self.link.is_leaving() && self.release.is_at(ReleaseStep::FreeingLock) {
             self.report(Notice::Released { confirmed: true });
-            self.release_state = ReleaseState::Lease { at: now.boot.after(REVOKE_DELAY) };
+            self.release.enter(ReleaseStep::EndingLease, now.boot.after(REVOKE_DELAY));
             return;
         }
         self.disregard_earlier_requests();
         // Only a read can show when the key was deleted, and whether a new one exists.
         if self.observed_lock.lock().is_some_and(|lock| lock.create_revision == deleted && lock.lease == Some(lease)) {
-            self.observed_lock.forget(self.history.revision());
-            self.campaign.end_idle_time();
-            // That read has nothing to compare with, so it cannot show that the watch has missed the deletion.
-            self.watches.expect_answer(Watched::Lock, self.timeouts().overdue_at(now.boot));
+            self.observed_lock.forget(self.damage.highest_revision());
+            self.campaign.end_unused_time();
+            // That read cannot reveal a watch that has missed the deletion, so the watch must report within a timeout.
+            self.watches.expect_response(WatchPurpose::Lock, self.timeouts().overdue_at(now.boot));
         }
-        if !self.link.is_leaving() && self.release_state != ReleaseState::None {
+        if !self.link.is_leaving() && self.release.step.is_some() {
             self.finish_release(true);
         }
     }
 
-    /// A request that was sent before the delete may be answered after it, and would show the lock as still held.
+    /// The response to a claim or a confirm from before the delete may still arrive, and would show the lock as held.
     fn disregard_earlier_requests(&mut self) {
         if !Protection::NoReleaseFloor.is_off() {
             self.pending.give_up(Operation::Claim);
@@ -221,41 +223,41 @@ impl EtcdLock {
     }
 
     /// The lease does not exist any more, or belongs to another process: there is nothing left to release.
-    pub(super) fn on_nothing_held(&mut self) {
-        match self.release_state {
-            // The new lease may have the lock, so its revoke goes on.
-            ReleaseState::None | ReleaseState::RevokingNext { .. } => {}
-            ReleaseState::Moving { .. } => self.finish_release(false),
-            ReleaseState::Naming { .. } | ReleaseState::Lock { .. } => self.finish_release(true),
-            ReleaseState::Lease { .. } => self.leave(),
+    pub(super) fn on_nothing_to_release(&mut self) {
+        match self.release.step.map(|(step, _)| step) {
+            // The new lease may have the lock key, so its revoke goes on.
+            None | Some(ReleaseStep::RevokingNext(_)) => {}
+            Some(ReleaseStep::AwaitingMove) => self.finish_release(false),
+            Some(ReleaseStep::NamingSuccessor | ReleaseStep::FreeingLock) => self.finish_release(true),
+            Some(ReleaseStep::EndingLease) => self.leave_election(),
         }
     }
 
+    /// Ends the release. Without `confirmed`, etcd has not shown that the lock is free, so the lease is left to expire.
     fn finish_release(&mut self, confirmed: bool) {
-        if matches!(self.link.status, LockStatus::Holding(_)) || (!confirmed && self.releases_claim) {
+        if matches!(self.link.status, LockStatus::Holding(_)) || (!confirmed && self.release.may_hold_lock) {
             self.report(Notice::Released { confirmed });
         }
         if self.link.is_leaving() {
-            self.leave();
-            return;
+            return self.leave_election();
         }
         if !confirmed {
             self.drop_lease();
         }
         self.forget_ahead();
         self.leave_line();
-        self.observed_lock.forget(self.history.revision());
+        self.observed_lock.forget(self.damage.highest_revision());
         self.report_released();
     }
 
-    fn leave(&mut self) {
+    fn leave_election(&mut self) {
         self.watches.close_all(&mut self.out);
         self.pending.give_up_all();
         self.report_released();
     }
 
     fn report_released(&mut self) {
-        self.release_state = ReleaseState::None;
+        self.release.step = None;
         self.pending.give_up(Operation::NameSuccessor);
         self.link.report_released();
     }

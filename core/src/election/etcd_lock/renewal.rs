@@ -1,73 +1,54 @@
-//! Keeps the lease alive, and computes `until`, the end of the right to lead.
+//! Keeps the lease alive, and extends the leadership deadline.
 //!
-//! A renewal is a keep-alive that etcd answers with TTL > 0. For a leader, it must also be *confirmed*: after the
-//! answer has arrived, a linearizable read of the lock key must show this lease and this term, under the raft term of
-//! the keep-alive. Without the confirm, an etcd leader with a stalled disk that has already been replaced could extend
-//! `until` alone. That raft term must also be the one in which the lease was granted (`lease_move.rs`).
+//! For a standby, a renewal is a keep-alive to which etcd responds with TTL > 0. That is not enough for a leader: an
+//! etcd leader with a stalled disk goes on acknowledging keep-alives after it has been replaced, and a lease can
+//! outlive the lock key. So a leader *confirms* each keep-alive with a linearizable read, which it sends after the
+//! keep-alive's response. The deadline is extended only if all of this holds:
+//!
+//! * The read shows the lock key of this term, unchanged and attached to this lease (`on_confirmed`).
+//! * The read and the keep-alive have the same raft term (`on_confirmed`).
+//! * The lease was granted in that raft term (`may_extend_deadline`).
+//! * Both responses come from this candidate's store, which was not reset (`accept_header`).
+//! * No later process of this candidate has taken over the lease (`is_superseded`).
+//!
+//! The functions follow one renewal in order, from `advance_lease` to `extend_deadline`. Failures come last, and
+//! `on_stream_ended` handles the end of the keep-alive stream.
 
 use std::time::Duration;
 
+use super::EtcdLock;
 use super::lease::{
-    AttemptStage, Due, KeepAliveResponse, KeepAliveStream, Lease, LeaseState, LeaseUse, RenewalAttempt,
+    AttemptStage, DueAttempt, KeepAliveResponse, KeepAliveStream, LeaseState, LeaseUse, RenewalAttempt,
 };
-use super::{EtcdLock, timeout_error};
+use super::requests::timeout_error;
 use crate::election::contract::LockStatus;
 use crate::election::effect::Effect;
-use crate::election::etcd::{
-    Body, Call, CallError, CandidateKey, EtcdEffect, Header, LockKey, Operation, Request, Response,
-};
+use crate::election::etcd::{Body, Call, CallError, CandidateKey, EtcdEffect, Header, LockKey, Operation, Response};
 use crate::election::notice::{Notice, RenewalFailure};
 use crate::election::reason::Reason;
-use crate::election::settings::Participation;
-use crate::ids::{EndpointId, LeaseId, OpId, StreamId, Term};
+use crate::ids::{EndpointId, OpId, StreamId};
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
 
 impl EtcdLock {
-    pub(super) const fn held_lease(&self) -> Option<&Lease> {
-        match &self.lease {
-            LeaseState::Held(lease) => Some(lease),
-            LeaseState::None | LeaseState::Granting(..) | LeaseState::Revoking(_) => None,
-        }
-    }
-
-    pub(super) const fn held_lease_mut(&mut self) -> Option<&mut Lease> {
-        match &mut self.lease {
-            LeaseState::Held(lease) => Some(lease),
-            LeaseState::None | LeaseState::Granting(..) | LeaseState::Revoking(_) => None,
-        }
-    }
-
-    pub(super) fn change_lease(&mut self, change: impl FnOnce(&mut Lease)) {
-        if let Some(lease) = self.held_lease_mut() {
-            change(lease);
-        }
-    }
-
     /// Renews at this instant at the latest.
     pub(super) fn renew_by(&mut self, at: Instant) {
         self.change_lease(|lease| lease.renewals.renew_by(at));
     }
 
-    /// Requests the lease, renews it or hedges the renewal, whatever is due.
+    /// Does what is due: requests the lease, renews it, or repeats a slow keep-alive on another endpoint (a *hedge*).
     pub(super) fn advance_lease(&mut self, now: ClockReading) {
         let interval = self.renewal_interval();
         match &mut self.lease {
-            LeaseState::None => {
-                if let Some(raft_term) = self.raft_term().filter(|_| self.wants_lease()) {
-                    let lease = self.out.random.lease_id();
-                    self.lease = LeaseState::Granting(lease, raft_term);
-                    self.request(now, Call::Grant { lease, ttl: self.standby_timings().lease_ttl() });
-                }
-            }
+            LeaseState::None => self.request_lease(now),
             LeaseState::Granting(..) | LeaseState::Revoking(_) => {}
             LeaseState::Held(lease) => match lease.renewals.take_due(now.boot, interval) {
-                Due::Nothing => {}
-                Due::Renewal => self.renew(now),
-                Due::Hedge(slow) => {
+                DueAttempt::Nothing => {}
+                DueAttempt::Renewal => self.renew(now),
+                DueAttempt::Hedge(slow) => {
                     // After a failure, the remaining attempt is hedged again, and this could go on for ever. So hedges
-                    // stop, like renewals, when etcd has not answered for one lease TTL.
-                    let may_hedge = !self.has_no_recent_answer(now) && !self.backs_off();
+                    // stop, like renewals, when etcd has not responded for one lease TTL.
+                    let may_hedge = !self.has_no_recent_response(now) && !self.must_back_off();
                     if let Some(other) = self.endpoints.other_than(slow).filter(|_| may_hedge) {
                         self.start_attempt(now, other);
                     }
@@ -78,36 +59,19 @@ impl EtcdLock {
 
     fn renew(&mut self, now: ClockReading) {
         let timeout = self.attempt_timeout();
-        if let Some(endpoint) = self.endpoints.preferred().filter(|_| !self.has_no_recent_answer(now)) {
+        if let Some(endpoint) = self.endpoints.preferred().filter(|_| !self.has_no_recent_response(now)) {
             self.start_attempt(now, endpoint);
         } else if let Some(lease) = self.held_lease_mut() {
-            // No endpoint can be used, or etcd has not answered for one lease TTL: check again later.
+            // No endpoint can be used, or etcd has not responded for one lease TTL: check again later.
             lease.renewals.postpone(now.boot.after(timeout));
         }
     }
 
-    /// Whether etcd has answered nothing for one lease TTL. There are three possible reasons. Either etcd is down: then
-    /// it keeps the lease until it is back. Or etcd has expired the lease. Or etcd receives this candidate's requests
-    /// but its answers are lost: then each keep-alive would hold the lock although no candidate leads. So no keep-alive
-    /// is sent until a read is answered.
-    pub(super) fn has_no_recent_answer(&self, now: ClockReading) -> bool {
-        self.contact.is_silent_for(now.boot, self.lease_ttl())
-    }
-
-    fn wants_lease(&self) -> bool {
-        let candidate = match self.settings.part {
-            Participation::Candidate => true,
-            Participation::Observer => false,
-        };
-        candidate && !self.link.desired.task.is_standing_down() && !self.is_barred() && !self.is_recovering()
-    }
-
-    pub(super) fn on_granted(&mut self, now: ClockReading, granted: LeaseId, ttl: Duration) {
-        if let LeaseState::Granting(_, raft_term) = self.lease {
-            self.lease = LeaseState::Held(Lease::new(granted, self.use_of_standby(), Some(raft_term), now.boot));
-        } else {
-            self.change_lease(|lease| lease.on_next_granted(granted, ttl));
-        }
+    /// Whether etcd has sent no response for one lease TTL. Keep-alives then pause until a read succeeds. If etcd is
+    /// down, it keeps the lease until it is back, and if it has expired the lease, they are useless. But if only etcd's
+    /// responses are lost, each keep-alive would hold the lock although no candidate leads.
+    pub(super) fn has_no_recent_response(&self, now: ClockReading) -> bool {
+        self.reachability.is_silent_for(now.boot, self.lease_ttl())
     }
 
     fn start_attempt(&mut self, now: ClockReading, endpoint: EndpointId) {
@@ -118,7 +82,7 @@ impl EtcdLock {
         self.out.push(Effect::Etcd(EtcdEffect::KeepAlive { stream, endpoint, lease }));
     }
 
-    pub(super) fn on_keep_alive_answered(
+    pub(super) fn on_keep_alive_response(
         &mut self,
         now: ClockReading,
         stream: StreamId,
@@ -128,17 +92,15 @@ impl EtcdLock {
         let Some(lease) = self.held_lease_mut() else { return };
         let Some(attempt) = lease.renewals.take_awaiting_keep_alive(stream) else { return };
         if !self.accept_header(now, attempt.stream.endpoint, header, None) {
-            self.fail_attempt(now, &attempt, RenewalFailure::Error);
-            return;
+            return self.fail_attempt(now, &attempt, RenewalFailure::Error);
         }
         let Some(ttl) = u64::try_from(ttl_seconds).ok().filter(|seconds| *seconds > 0).map(Duration::from_secs) else {
-            self.on_lease_gone(now, &attempt, header);
-            return;
+            return self.on_lease_gone(now, &attempt, header);
         };
         self.response_time.note(now.boot.since(attempt.sent.boot));
         let sent = if Protection::LatestSend.is_off() { now } else { attempt.sent };
         let keep_alive = KeepAliveResponse { sent, arrived: now.boot, ttl, raft_term: header.raft_term };
-        self.change_lease(|lease| lease.keep_alives.on_answered(keep_alive));
+        self.change_lease(|lease| lease.keep_alives.on_response(keep_alive));
         if !self.must_confirm() {
             self.read_raft_term_if_next(now, header.raft_term);
             self.finish_attempt(now, &attempt);
@@ -149,11 +111,12 @@ impl EtcdLock {
         }
     }
 
-    /// Handles a keep-alive's answer that the lease does not exist.
+    /// Handles a keep-alive's response that the lease does not exist.
     fn on_lease_gone(&mut self, now: ClockReading, attempt: &RenewalAttempt, header: Header) {
-        // A former etcd leader does not know a lease of a later raft term. And an unanswered move may have saved the keys.
+        // The response proves nothing if it comes from a former etcd leader, which does not know later leases, or if a
+        // move in flight may have attached the keys to a new lease.
         let is_behind = Some(header.raft_term) < self.raft_term();
-        if is_behind || self.lease_in_doubt().is_some() {
+        if is_behind || self.pending_move_target().is_some() {
             if is_behind {
                 self.endpoints.avoid(attempt.stream.endpoint);
                 self.observe_soon(now);
@@ -164,8 +127,8 @@ impl EtcdLock {
         let Some(lease) = self.held_lease() else { return };
         let is_in_use = lease.renewals.uses(attempt.stream);
         if lease.keep_alives.last().is_none() {
-            // The lease was granted, but this server does not know it. It is an etcd leader that was replaced and has
-            // not noticed it yet. It would give the same answer for the next lease.
+            // etcd has just granted the lease, but this member does not know it. So the member is an etcd leader that
+            // has not noticed its replacement yet, and it would not know the next lease either.
             self.endpoints.avoid(attempt.stream.endpoint);
         }
         if !is_in_use {
@@ -176,28 +139,19 @@ impl EtcdLock {
 
     /// Whether a renewal must be confirmed, by a read that shows that the lock key still belongs to this candidate.
     pub(super) fn must_confirm(&self) -> bool {
-        // When resuming, not before this process has written its nonce. Only then do the earlier process's confirms
-        // show that it was replaced.
+        // A restarted process confirms only after it has written its nonce into the candidate key. Only from then on
+        // would the earlier process notice that it was replaced.
         let resumes = || self.link.is_starting() && self.is_resuming() && self.place().is_some();
-        self.link.term().is_some() || ((self.link.is_standing_by() || resumes()) && self.adoptable_lock().is_some())
+        self.link.term().is_some() || ((self.link.is_standing_by() || resumes()) && self.token_to_lead_with().is_some())
     }
 
     fn send_confirm(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: KeepAliveResponse) {
-        let id = self.out.next_op();
         let endpoint = attempt.stream.endpoint;
-        let timeout = self.attempt_timeout();
-        let queued = self.queue_lease();
-        self.out.push(Effect::Etcd(EtcdEffect::Request(Request {
-            id,
-            endpoint,
-            timeout,
-            queued,
-            call: Call::Confirm,
-        })));
-        let floor = self.history.revision().max(self.endpoints.revision(endpoint));
+        let id = self.push_request(endpoint, self.attempt_timeout(), Call::Confirm);
+        let min_revision = self.damage.highest_revision().max(self.endpoints.revision(endpoint));
         let Some(lease) = self.held_lease_mut() else { return };
         debug_assert!(keep_alive.arrived <= now.boot, "the confirm leaves after the keep-alive's answer");
-        lease.renewals.await_confirm(attempt, id, keep_alive, floor);
+        lease.renewals.await_confirm(attempt, id, keep_alive, min_revision);
     }
 
     /// Stops waiting for all confirms that were sent. The next renewal sends a new one.
@@ -211,35 +165,35 @@ impl EtcdLock {
         self.held_lease().is_some_and(|lease| lease.renewals.is_awaiting_confirm(op))
     }
 
-    pub(super) fn on_confirm_answered(&mut self, now: ClockReading, op: OpId, result: Result<Response, CallError>) {
+    pub(super) fn on_confirm_response(&mut self, now: ClockReading, op: OpId, result: Result<Response, CallError>) {
         let Some(lease) = self.held_lease_mut() else { return };
         if result.is_err() && lease.renewals.is_confirm_overdue(op) {
-            // It has counted as failed already.
+            // This confirm was reported as failed when it timed out.
             return;
         }
-        let Some((attempt, keep_alive, floor)) = lease.renewals.take_awaiting_confirm(op) else { return };
+        let Some((attempt, keep_alive, min_revision)) = lease.renewals.take_awaiting_confirm(op) else { return };
         let endpoint = attempt.stream.endpoint;
         match result {
             Err(error) => {
                 self.note_failure(now, endpoint, Operation::Confirm, error);
                 self.fail_attempt(now, &attempt, RenewalFailure::Error);
             }
-            Ok(answer) if !self.accept_header(now, endpoint, answer.header, Some(floor)) => {
+            Ok(response) if !self.accept_header(now, endpoint, response.header, Some(min_revision)) => {
                 self.fail_attempt(now, &attempt, RenewalFailure::Error);
             }
-            Ok(answer) => {
-                let Body::Confirmed { lock, candidate, blockers } = answer.body else {
-                    unreachable!("a confirm answered with {:?}", answer.body)
+            Ok(response) => {
+                let Body::Confirmed { lock, candidate, blockers } = response.body else {
+                    unreachable!("a confirm answered with {:?}", response.body)
                 };
-                self.contact.note_round_trip(keep_alive.arrived);
+                self.reachability.note_round_trip(keep_alive.arrived);
                 self.response_time.note(now.boot.since(keep_alive.arrived));
-                self.note_raft_term(now, keep_alive.arrived, answer.header.raft_term);
-                self.on_vetoes_read(now, answer.header.revision, blockers);
+                self.note_raft_term(now, keep_alive.arrived, response.header.raft_term);
+                self.on_blockers_read(now, response.header.revision, blockers);
                 if self.is_superseded(candidate.as_ref().and_then(CandidateKey::writer)) {
                     self.on_superseded();
                 } else {
-                    self.on_own_keys_read(answer.header, lock.as_ref(), candidate);
-                    self.on_confirmed(now, &attempt, keep_alive, answer.header, lock);
+                    self.on_own_keys_read(response.header, lock.as_ref(), candidate);
+                    self.on_confirmed(now, &attempt, keep_alive, response.header, lock);
                     self.restore_held_key(now);
                 }
             }
@@ -254,13 +208,13 @@ impl EtcdLock {
         header: Header,
         lock: Option<LockKey>,
     ) {
-        let mine = self.is_own_unmodified_lock(lock.as_ref());
-        let renewed = self.held_lease().map(Lease::id);
+        let is_own = self.is_lock_key_of_term(lock.as_ref());
+        let renewed = self.lease_id();
         self.on_lock_observed(now, header.revision, lock);
         if self.held_lease().is_some_and(|lease| Some(lease.id()) != renewed) {
             // The read has shown that the keys were moved, so the stream serves the wrong lease.
             self.close_streams(vec![attempt.stream]);
-        } else if !mine {
+        } else if !is_own {
             self.finish_attempt(now, attempt);
         } else if keep_alive.has_raft_term(header.raft_term) {
             self.on_renewal_confirmed(now, attempt, keep_alive);
@@ -269,82 +223,83 @@ impl EtcdLock {
         }
     }
 
-    /// Whether this is the lock key as this process has last written it.
-    fn is_own_unmodified_lock(&self, lock: Option<&LockKey>) -> bool {
+    /// Whether this is the lock key as this process has last written it, and belongs to the current term if there is
+    /// one.
+    fn is_lock_key_of_term(&self, lock: Option<&LockKey>) -> bool {
         let Some(lock) = lock else { return false };
         let same_term = match self.link.status {
             LockStatus::Holding(term) => term.token == lock.create_revision,
             LockStatus::Unknown | LockStatus::NoTerm => true,
         };
-        self.is_as_claimed(lock) && same_term
+        self.is_own_lock_key(lock) && same_term
     }
 
-    /// Handles a confirmed renewal: extends `until`, and makes this candidate the leader if it holds the lock.
+    /// Extends the leadership deadline. If this candidate holds the lock but does not lead, it continues or starts a
+    /// term.
     fn on_renewal_confirmed(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: KeepAliveResponse) {
-        if !self.counts(keep_alive) {
-            self.keep_stream(now, attempt);
-            if self.lease_use() != Some(LeaseUse::Waiting) {
+        if !self.may_extend_deadline(keep_alive) {
+            self.schedule_next_renewal(now, attempt);
+            if self.lease_use() != Some(LeaseUse::Standby) {
                 self.report(Notice::RenewalFailed(RenewalFailure::RaftTermChanged));
             }
             return;
         }
-        self.extend_until(keep_alive);
+        self.extend_deadline(keep_alive);
         self.finish_attempt(now, attempt);
-        let usable =
-            self.held_lease().and_then(Lease::deadlines).is_some_and(|deadlines| !deadlines.earliest().passed(now));
-        if !usable {
-            // The clock jumped after the keep-alive was sent, or the renewal took so long that its `until` has passed.
-            // Renew again soon, but after a backoff, so that renewals do not repeat as fast as etcd answers.
+        let Some(deadlines) = self.deadlines().filter(|deadlines| !deadlines.earliest().passed(now)) else {
+            // The clock has jumped since the keep-alive was sent, or the renewal took so long that its deadline has
+            // passed. The backoff keeps such renewals from repeating as fast as etcd responds.
             if let LeaseState::Held(lease) = &mut self.lease {
                 lease.renewals.back_off(now.boot, &mut self.out.random);
             }
             return;
-        }
+        };
         if self.link.is_in_jeopardy() {
-            let deadlines = self.held_lease().and_then(Lease::deadlines).expect("a renewal was confirmed just now");
-            // Without a promise the lock stays idle. Otherwise each renewal would start the next one at once.
+            // While a deputy's promise is missing, the lock still counts as unused. Otherwise `note_unused_lock` would
+            // start the next renewal at once, again and again.
             if !self.link.limit(deadlines).earliest().passed(now) {
-                self.campaign.end_idle_time();
+                self.campaign.end_unused_time();
             }
             self.link.regain(deadlines);
         } else if self.link.is_standing_by()
-            && self.may_take_front()
-            && let Some(token) = self.adoptable_lock().map(|lock| lock.create_revision)
+            && self.may_lead_without_claim()
+            && let Some(token) = self.token_to_lead_with()
         {
-            // A claim with a short lease always ends here.
-            let reason = if self.use_of_standby() == LeaseUse::Waiting { Reason::Claimed } else { Reason::Adopted };
-            self.win(now, Term { epoch: self.settings.epoch, token }, reason);
+            // With a deputy, every term begins here, because the claim is made with a lease that is too short to lead
+            // with.
+            let reason = if self.standby_lease_use() == LeaseUse::Standby { Reason::Claimed } else { Reason::Adopted };
+            self.start_term(now, token, reason);
         }
     }
 
-    pub(super) fn extend_until(&mut self, keep_alive: KeepAliveResponse) {
+    pub(super) fn extend_deadline(&mut self, keep_alive: KeepAliveResponse) {
         let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { self.settings.timings.safety_margin() };
         let stop_time = self.settings.timings.stop_time();
         self.change_lease(|lease| lease.keep_alives.on_confirmed(keep_alive, keep_alive.until(margin, stop_time)));
     }
 
-    /// Handles a successful attempt.
     fn finish_attempt(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
-        self.keep_stream(now, attempt);
+        self.schedule_next_renewal(now, attempt);
         self.report(Notice::Renewed(now.boot.since(attempt.sent.boot)));
         self.revoke_replaced_lease(now, attempt.stream.endpoint);
     }
 
     pub(super) fn renewal_interval(&self) -> Duration {
-        if self.lease_use() == Some(LeaseUse::Waiting) {
+        if self.lease_use() == Some(LeaseUse::Standby) {
             self.standby_timings().keepalive_interval()
-        } else if self.is_held() {
+        } else if self.holds_lock() {
             self.response_time.renewal_interval(&self.settings.timings)
         } else {
             self.settings.timings.keepalive_interval()
         }
     }
 
-    /// The stream of this attempt works. The next renewal uses it.
-    fn keep_stream(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
+    /// Plans the next renewal on the stream of this attempt, which has worked, and ends the reconnect window.
+    fn schedule_next_renewal(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
         let interval = self.renewal_interval();
         let next = attempt.sent.boot.after(interval);
-        // A hedge would add little to the right. A later attempt is a head start for the next renewal.
+        // Attempts that started at about the same time as this one would hardly extend the deadline, so they are given
+        // up.
         let useful_from = attempt.sent.boot.after(interval.min(self.attempt_timeout()));
         let Some(lease) = self.held_lease_mut() else { return };
         let superfluous = lease.renewals.on_success(attempt.stream, next.max(now.boot), useful_from);
@@ -357,8 +312,8 @@ impl EtcdLock {
     /// the endpoint that is preferred then.
     fn fail_attempt(&mut self, now: ClockReading, attempt: &RenewalAttempt, why: RenewalFailure) {
         self.report(Notice::RenewalFailed(why));
-        let pause =
-            if why == RenewalFailure::Timeout && self.backs_off() { self.attempt_timeout() } else { Duration::ZERO };
+        let spares_etcd = why == RenewalFailure::Timeout && self.must_back_off();
+        let pause = if spares_etcd { self.attempt_timeout() } else { Duration::ZERO };
         let LeaseState::Held(lease) = &mut self.lease else { return };
         lease.renewals.back_off(now.boot.after(pause), &mut self.out.random);
         if !lease.renewals.uses(attempt.stream) {
@@ -366,7 +321,8 @@ impl EtcdLock {
         }
     }
 
-    /// An overdue attempt counts as failed, so that another one starts. It stays open, because etcd may be merely slow.
+    /// An attempt that has timed out counts as failed, so that another one starts. Its stream stays open, because etcd
+    /// may be merely slow.
     pub(super) fn expire_attempts(&mut self, now: ClockReading) {
         let timeouts = self.timeouts();
         let Some(lease) = self.held_lease_mut() else { return };
@@ -382,13 +338,14 @@ impl EtcdLock {
         self.close_streams(expired.unwrap_or_default());
     }
 
+    /// Renews on a new stream, at once or after a backoff. A leader also opens the reconnect window.
     pub(super) fn on_stream_ended(&mut self, now: ClockReading, ended: StreamId, error: CallError) {
         let Some(lease) = self.held_lease_mut() else { return };
         let Some(stream) = lease.renewals.streams().into_iter().find(|stream| stream.id == ended) else { return };
         let was_in_use = lease.renewals.forget_stream(stream);
         let failed = lease.renewals.take_on_stream(stream);
         if !was_in_use && failed.is_empty() {
-            // It was open only for a late response.
+            // The stream was open only for a late response.
             return;
         }
         let none_left = lease.renewals.lacks_stream();
@@ -404,13 +361,16 @@ impl EtcdLock {
         }
     }
 
-    /// The keep-alive stream has ended. From now on the right to lead lasts at most for the reconnect window.
+    /// Brings the leadership deadline forward to the end of `--reconnect-window`, because a leader that has lost its
+    /// stream may be cut off from etcd. A renewal within the window undoes this. Otherwise `/leader` responds with 503
+    /// from then on, and the leader is in jeopardy.
     fn open_reconnect_window(&mut self, now: ClockReading) {
         let window = self.settings.timings.reconnect_window();
-        let (is_leading, is_free) = (self.link.leading_term().is_some(), self.link.desired.deputy.promised.is_none());
+        let (is_leading, has_deputy) =
+            (self.link.leading_term().is_some(), self.link.desired.deputy.promised.is_some());
         let Some(lease) = self.held_lease_mut().filter(|_| is_leading) else { return };
-        if lease.keep_alives.open_reconnect_window(now.boot.after(window)) && is_free {
-            let left = lease.deadlines().map_or(Duration::ZERO, |deadlines| deadlines.earliest().remaining(now));
+        if lease.keep_alives.open_reconnect_window(now.boot.after(window)) && !has_deputy {
+            let left = self.deadlines().map_or(Duration::ZERO, |deadlines| deadlines.earliest().remaining(now));
             self.report(Notice::StreamEnded { window: left });
         }
     }

@@ -1,25 +1,28 @@
-//! The etcd lease: which keys it has, and its move to the next lease.
+//! The etcd lease to which all keys of this candidate are attached. This file has its state.
 
 mod keep_alives;
-mod renewals;
+mod lifecycle;
+mod move_keys;
+mod renewal_attempts;
 
 use std::time::Duration;
 
-use crate::election::contract::LeaderDeadlines;
 use crate::election::etcd::LockKey;
 use crate::ids::{LeaseId, RaftTerm, Revision};
 use crate::time::Instant;
-pub(super) use keep_alives::{KeepAliveResponse, KeepAlives};
-pub(super) use renewals::{AttemptStage, Due, KeepAliveStream, RenewalAttempt, Renewals};
+pub use keep_alives::KeepAliveResponse;
+use keep_alives::KeepAlives;
+pub use move_keys::KnownRaftTerm;
+use renewal_attempts::Renewals;
+pub use renewal_attempts::{AttemptStage, DueAttempt, KeepAliveStream, RenewalAttempt};
 
-/// The state of the lease.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "there is one, and it is held nearly all of the time")]
-pub(super) enum LeaseState {
-    /// There is none. The next `advance` requests one, if it is needed.
+pub enum LeaseState {
+    /// The next `advance` requests a lease, if one is needed.
     None,
-    /// Requested, first with this id, when this raft term was known. The request that is answered first decides which id
-    /// it has.
+    /// The grant was sent with this id, when this raft term was known. A retry on another endpoint uses another id, and
+    /// the first response decides which lease is used.
     Granting(LeaseId, RaftTerm),
     /// Granted, and valid as far as is known.
     Held(Lease),
@@ -28,8 +31,9 @@ pub(super) enum LeaseState {
 }
 
 impl LeaseState {
-    /// After a restore the raft terms come again, and each leader of etcd has a clock for the leases of the backup.
-    pub(super) fn forget_raft_terms(&mut self) {
+    /// A restored etcd repeats raft terms, and each of its leaders has a timer for the leases of the backup. So no
+    /// earlier grant counts as one of the current raft term.
+    fn forget_raft_terms(&mut self) {
         /// etcd counts from 1.
         const NEVER: RaftTerm = RaftTerm(0);
         match self {
@@ -45,9 +49,8 @@ impl LeaseState {
     }
 }
 
-/// A granted lease.
 #[derive(Clone, Debug)]
-pub(super) struct Lease {
+pub struct Lease {
     pub(super) renewals: Renewals,
     pub(super) keep_alives: KeepAlives,
     id: LeaseId,
@@ -57,36 +60,38 @@ pub(super) struct Lease {
     next: Option<NextLease>,
     /// The lease from which the keys were moved, until it is revoked.
     replaced: Option<LeaseId>,
-    /// The lease before the first move. In a queue, the key is named after it.
-    first: LeaseId,
+    /// The id of the lease before its first move. In a queue, the candidate key is named after this id.
+    original_id: LeaseId,
     /// The `mod_revision` that a move has given to the lock key.
     moved_at: Option<Revision>,
-    /// The `create_revision` of the key `held` of a term with this lease, until this candidate has deleted it.
-    claimed: Option<Revision>,
+    /// The `create_revision` of the `held` key that is attached to this lease, until this candidate has deleted that
+    /// key.
+    held_key_revision: Option<Revision>,
 }
 
-/// What a lease is for: see `standby_lease.rs`. Without a deputy it is always `Leading`.
+/// Only an election with a deputy has different leases for standbys and leaders (`deputy/standby_lease.rs`). In any
+/// other election, each lease is `Leader`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum LeaseUse {
-    /// It is too short to lead with.
-    Waiting,
-    Leading,
-    /// A term with a deputy was led with it, or still is.
-    Spent,
+pub enum LeaseUse {
+    /// The lease is too short to lead with.
+    Standby,
+    Leader,
+    /// The lease has served a term with a deputy, or still does. It serves no second term.
+    LedWithDeputy,
 }
 
 /// The lease to which the keys are being moved.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct NextLease {
-    pub(super) usage: LeaseUse,
+pub struct NextLease {
+    usage: LeaseUse,
     /// The raft term that was known before the grant.
-    pub(super) granted_in: RaftTerm,
-    pub(super) step: MoveStep,
+    granted_in: RaftTerm,
+    step: MoveStep,
 }
 
 /// The steps of a move, in this order.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum MoveStep {
+pub enum MoveStep {
     /// The lease is requested.
     Granting,
     /// The lease exists, and has no keys.
@@ -105,27 +110,27 @@ impl Lease {
             granted_in,
             next: None,
             replaced: None,
-            first: id,
+            original_id: id,
             moved_at: None,
-            claimed: None,
+            held_key_revision: None,
         }
     }
 
     pub(super) const fn on_led_with_deputy(&mut self) {
-        self.usage = LeaseUse::Spent;
+        self.usage = LeaseUse::LedWithDeputy;
     }
 
-    pub(super) const fn begin_move(&mut self, usage: LeaseUse, granted_in: RaftTerm) {
+    const fn begin_move(&mut self, usage: LeaseUse, granted_in: RaftTerm) {
         self.next = Some(NextLease { usage, granted_in, step: MoveStep::Granting });
     }
 
-    pub(super) const fn on_next_granted(&mut self, id: LeaseId, ttl: Duration) {
+    const fn on_next_granted(&mut self, id: LeaseId, ttl: Duration) {
         if let Some(NextLease { step: step @ MoveStep::Granting, .. }) = &mut self.next {
             *step = MoveStep::Granted { id, ttl };
         }
     }
 
-    pub(super) const fn on_move_sent(&mut self) {
+    const fn on_move_sent(&mut self) {
         if let Some(next) = &mut self.next
             && let MoveStep::Granted { id, ttl } = next.step
         {
@@ -133,8 +138,8 @@ impl Lease {
         }
     }
 
-    /// A key has changed, so no copy of the transaction can succeed any more.
-    pub(super) const fn on_move_failed(&mut self) {
+    /// A key has changed since the move was sent, so no retry of that transaction can succeed any more.
+    const fn on_move_failed(&mut self) {
         if let Some(next) = &mut self.next
             && let MoveStep::Attaching { id, ttl } = next.step
         {
@@ -142,65 +147,62 @@ impl Lease {
         }
     }
 
-    pub(super) const fn abandon_move(&mut self) {
+    const fn abandon_move(&mut self) {
         self.next = None;
     }
 
     /// Continues as the next lease, which has the keys now. The caller closes the streams of the former lease.
-    pub(super) fn finish_move(&mut self, moved_at: Option<Revision>, now: Instant) {
+    fn finish_move(&mut self, moved_at: Option<Revision>, now: Instant) {
         let Some(NextLease { usage, granted_in, step: MoveStep::Attaching { id, .. } }) = self.next else {
             unreachable!("only a transaction that was sent moves the keys")
         };
         *self = Self {
             keep_alives: self.keep_alives.after_move(),
             replaced: Some(self.id),
-            first: self.first,
+            original_id: self.original_id,
             moved_at,
-            claimed: self.claimed,
+            held_key_revision: self.held_key_revision,
             ..Self::new(id, self.usage.max(usage), Some(granted_in), now)
         };
     }
 
-    pub(super) const fn on_replaced_revoked(&mut self) {
+    const fn on_replaced_revoked(&mut self) {
         self.replaced = None;
     }
 
-    /// The earlier process may have moved the lock key. If another writer has put the key, its value shows that.
+    /// Accepts the lock key's current version as this process's own, because the earlier process may have moved the
+    /// key. If another writer has put the key, its value shows that.
     pub(super) fn on_resumed(&mut self, lock: Option<&LockKey>) {
         self.moved_at = lock.map(|lock| lock.mod_revision);
     }
 
     pub(super) const fn on_held_key_seen(&mut self, create_revision: Revision) {
-        self.claimed = Some(create_revision);
+        self.held_key_revision = Some(create_revision);
     }
 
-    /// Returns whether the key was attached to this lease.
+    /// Returns whether the deleted `held` key was attached to this lease.
     pub(super) fn on_held_key_deleted(&mut self, create_revision: Revision) -> bool {
-        self.claimed.take_if(|claimed| *claimed == create_revision).is_some()
+        self.held_key_revision.take_if(|known| *known == create_revision).is_some()
     }
 
     /// The lease to which a transaction with an unknown result may have moved the keys.
-    pub(super) const fn next_in_doubt(&self) -> Option<LeaseId> {
+    const fn pending_move_target(&self) -> Option<LeaseId> {
         if let Some(NextLease { step: MoveStep::Attaching { id, .. }, .. }) = self.next { Some(id) } else { None }
     }
 
-    /// Whether the key `held` may be attached to this lease.
+    /// Whether the `held` key may be attached to this lease.
     pub(super) const fn has_held_key(&self) -> bool {
-        self.claimed.is_some()
+        self.held_key_revision.is_some()
     }
 
-    /// Whether this lock key has the lease, and is as this process has last written it.
-    pub(super) fn has_unchanged(&self, lock: &LockKey) -> bool {
+    /// Whether `lock` is attached to this lease, and nobody has written it since this process's claim or last move.
+    pub(super) fn has_unchanged_lock_key(&self, lock: &LockKey) -> bool {
         lock.lease == Some(self.id) && (lock.is_unmodified() || self.moved_at == Some(lock.mod_revision))
     }
 
     /// The `mod_revision` with which this process has last written the lock key of this term.
-    pub(super) fn version_of(&self, token: Revision) -> Revision {
+    pub(super) fn lock_key_version(&self, token: Revision) -> Revision {
         self.moved_at.map_or(token, |moved_at| moved_at.max(token))
-    }
-
-    pub(super) fn deadlines(&self) -> Option<LeaderDeadlines> {
-        self.keep_alives.deadlines()
     }
 
     pub(super) const fn id(&self) -> LeaseId {
@@ -211,27 +213,19 @@ impl Lease {
         self.usage
     }
 
-    pub(super) const fn granted_in(&self) -> Option<RaftTerm> {
-        self.granted_in
-    }
-
-    pub(super) const fn next(&self) -> Option<NextLease> {
-        self.next
-    }
-
     pub(super) const fn replaced(&self) -> Option<LeaseId> {
         self.replaced
     }
 
-    pub(super) const fn first(&self) -> LeaseId {
-        self.first
+    pub(super) const fn original_id(&self) -> LeaseId {
+        self.original_id
     }
 
     pub(super) const fn moved_at(&self) -> Option<Revision> {
         self.moved_at
     }
 
-    pub(super) const fn claimed(&self) -> Option<Revision> {
-        self.claimed
+    pub(super) const fn held_key_revision(&self) -> Option<Revision> {
+        self.held_key_revision
     }
 }

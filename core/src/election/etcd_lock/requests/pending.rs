@@ -1,0 +1,437 @@
+//! The calls in flight. Each is repeated until it has a definite response. If its endpoint is slow, a second request,
+//! the *hedge*, goes to another endpoint.
+//!
+//! Every call here is safe to apply twice, because it has a condition or names its own lease. But no two endpoints are
+//! asked to grant the same lease id. They may lead to two stores, and `damaged_store/several_stores.rs` relies on a
+//! lease that exists in only one of them.
+
+use std::time::Duration;
+
+use super::allowed_deletes::AllowedDeletes;
+use super::endpoints::EndpointPool;
+use crate::backoff::Backoff;
+use crate::election::effect::Effect;
+use crate::election::etcd::{Call, EtcdEffect, Operation, Request};
+use crate::election::outbox::Outbox;
+use crate::ids::{EndpointId, LeaseId, OpId, Revision};
+use crate::random::Random;
+use crate::response_time::Timeouts;
+use crate::time::{ClockReading, Instant};
+
+/// How long an urgent call waits before it also goes to a second endpoint, so that one slow member does not prolong a
+/// failover by half a second. Standbys wait at least this long for the heir, and such a call takes far less (p99 12
+/// ms).
+const URGENT_HEDGE_DELAY: Duration = Duration::from_millis(100);
+/// A change of leader waits for these calls, or a deputy's promise runs out meanwhile.
+const URGENT_OPERATIONS: [Operation; 10] = [
+    Operation::Claim,
+    Operation::DeleteLock,
+    Operation::DeleteHeld,
+    Operation::Revoke,
+    Operation::Resume,
+    Operation::NameSuccessor,
+    Operation::Appoint,
+    Operation::ReadLeader,
+    Operation::ReleaseFor,
+    Operation::ReadSuccessor,
+];
+
+/// One request in flight.
+#[derive(Clone, Debug)]
+pub struct SentRequest {
+    pub id: OpId,
+    pub endpoint: EndpointId,
+    /// The clock's reading from before the request was sent.
+    pub at: ClockReading,
+    /// The highest revision received before the request was sent. A linearizable response below it means that the store
+    /// was wiped or restored.
+    pub min_revision: Revision,
+    pub call: Call,
+}
+
+#[derive(Clone, Debug)]
+struct PendingRequest {
+    call: Call,
+    /// The requests in flight, at most two: the first, and the hedge on another endpoint.
+    sent: Vec<SentRequest>,
+    /// Requests that have timed out, and whose responses still count.
+    overdue: Vec<SentRequest>,
+    last_endpoint: Option<EndpointId>,
+    /// When to send again: a hedge if one request is in flight, a retry if none is.
+    resend_at: Option<Instant>,
+    backoff: Backoff,
+}
+
+/// What `PendingRequests` borrows from the lock to send a request.
+pub struct RequestSender<'a> {
+    pub(super) now: ClockReading,
+    pub(super) min_revision: Revision,
+    pub(super) attempt_timeout: Duration,
+    pub(super) hedge_delay: Duration,
+    /// A response that takes no longer than this is no reason for a hedge.
+    pub(super) expected_max: Duration,
+    /// etcd does not respond, so no call is sent to a second endpoint at the same time.
+    pub(super) must_back_off: bool,
+    /// See [`Request::queued`].
+    pub(super) queued: Option<LeaseId>,
+    pub(super) allowed_deletes: AllowedDeletes,
+    pub(super) endpoints: &'a EndpointPool,
+    pub(super) out: &'a mut Outbox,
+}
+
+impl RequestSender<'_> {
+    fn send(&mut self, endpoint: EndpointId, call: Call) -> SentRequest {
+        let id = self.out.next_op();
+        let (timeout, queued) = (self.attempt_timeout, self.queued);
+        self.out.push(Effect::Etcd(EtcdEffect::Request(Request { id, endpoint, timeout, queued, call: call.clone() })));
+        SentRequest {
+            id,
+            endpoint,
+            at: self.now,
+            min_revision: self.min_revision.max(self.endpoints.revision(endpoint)),
+            call,
+        }
+    }
+}
+
+/// The calls in flight, at most one per operation: the state machine never needs two of the same kind.
+#[derive(Clone, Debug, Default)]
+pub struct PendingRequests(Vec<PendingRequest>);
+
+impl PendingRequests {
+    /// Starts a call, unless the same call is in flight. Gives up any other call of the same operation.
+    pub fn request(&mut self, sender: &mut RequestSender<'_>, call: Call) {
+        if self.0.iter().any(|request| request.call == call) {
+            return;
+        }
+        self.give_up(call.operation());
+        let mut request = PendingRequest {
+            call,
+            sent: Vec::with_capacity(2),
+            overdue: Vec::new(),
+            last_endpoint: None,
+            resend_at: None,
+            backoff: Backoff::STORE,
+        };
+        request.send(sender);
+        self.0.push(request);
+    }
+
+    pub fn call(&self, operation: Operation) -> Option<&Call> {
+        self.0.iter().map(|request| &request.call).find(|call| call.operation() == operation)
+    }
+
+    pub fn is_pending(&self, operation: Operation) -> bool {
+        self.call(operation).is_some()
+    }
+
+    /// Stops waiting for this operation's response. etcd may still apply the call.
+    pub fn give_up(&mut self, operation: Operation) {
+        self.0.retain(|request| request.call.operation() != operation);
+    }
+
+    pub fn give_up_all(&mut self) {
+        self.0.clear();
+    }
+
+    /// Ends the call to which the request `id` belongs. Returns the call and the request, or `None` if the call was
+    /// given up.
+    pub(super) fn finish(&mut self, id: OpId) -> Option<(Call, SentRequest)> {
+        let place = self.0.iter().position(|request| request.find(id).is_some())?;
+        let request = self.0.swap_remove(place);
+        let sent = request.find(id).expect("its place was found by this id").clone();
+        Some((sent.call.clone(), sent))
+    }
+
+    /// The endpoint of the request `id`, if its response is still expected.
+    pub fn endpoint_of(&self, id: OpId) -> Option<EndpointId> {
+        self.0.iter().find_map(|request| request.find(id)).map(|sent| sent.endpoint)
+    }
+
+    /// The lease to which the request `id` attaches a key, if its response is still expected.
+    pub(super) fn attached_lease(&self, id: OpId) -> Option<LeaseId> {
+        self.0.iter().find(|request| request.find(id).is_some())?.call.attached_lease()
+    }
+
+    /// Notes that the request `id` has failed, so that its call is sent again. Returns the endpoint and the operation,
+    /// unless the request was already reported when it timed out.
+    pub fn note_failure(
+        &mut self,
+        now: ClockReading,
+        random: &mut Random,
+        id: OpId,
+    ) -> Option<(EndpointId, Operation)> {
+        let request = self.0.iter_mut().find(|request| request.sent.iter().any(|sent| sent.id == id))?;
+        let place = request.sent.iter().position(|sent| sent.id == id).expect("the request was found by this id");
+        Some((request.take_failed(place, now.boot, random).endpoint, request.call.operation()))
+    }
+
+    /// Treats each request that has timed out as failed, so that its call is sent again. Returns their endpoints and
+    /// operations.
+    pub fn expire(&mut self, now: Instant, random: &mut Random, timeouts: Timeouts) -> Vec<(EndpointId, Operation)> {
+        let mut failures = Vec::new();
+        for request in &mut self.0 {
+            while let Some(place) = request.sent.iter().position(|sent| now >= timeouts.overdue_at(sent.at.boot)) {
+                let sent = request.take_failed(place, now, random);
+                failures.push((sent.endpoint, request.call.operation()));
+                request.overdue.push(sent);
+            }
+            request.overdue.retain(|sent| now < timeouts.given_up_at(sent.at.boot));
+        }
+        failures
+    }
+
+    /// Sends the hedges and retries that are due.
+    pub fn send_due(&mut self, sender: &mut RequestSender<'_>) {
+        for request in &mut self.0 {
+            let is_deferred = request.sent.is_empty() && request.resend_at.is_none();
+            if is_deferred || request.resend_at.is_some_and(|at| sender.now.boot >= at) {
+                request.send(sender);
+            }
+        }
+    }
+
+    /// When the next hedge, retry or timeout is due.
+    pub fn deadline(&self, timeouts: Timeouts) -> Option<Instant> {
+        let overdue = self.sent().map(|sent| timeouts.overdue_at(sent.at.boot));
+        overdue.chain(self.0.iter().filter_map(|request| request.resend_at)).min()
+    }
+
+    fn sent(&self) -> impl Iterator<Item = &SentRequest> {
+        self.0.iter().flat_map(|request| &request.sent)
+    }
+}
+
+impl PendingRequest {
+    fn find(&self, id: OpId) -> Option<&SentRequest> {
+        self.sent.iter().chain(&self.overdue).find(|sent| sent.id == id)
+    }
+
+    fn take_failed(&mut self, place: usize, now: Instant, random: &mut Random) -> SentRequest {
+        if self.sent.len() == 1 {
+            self.resend_at = Some(now.after(self.backoff.next_random(random)));
+        }
+        self.sent.swap_remove(place)
+    }
+
+    fn send(&mut self, sender: &mut RequestSender<'_>) {
+        self.resend_at = None;
+        let endpoint = match self.sent.first() {
+            None => sender.endpoints.preferred(),
+            Some(first) => sender.endpoints.other_than(first.endpoint),
+        };
+        let Some(endpoint) = endpoint.filter(|_| sender.allowed_deletes.allow(&self.call)) else {
+            // If a request is in flight, its end decides what comes next. If none is, `send_due` sends the call as soon
+            // as an endpoint can be used and the call is allowed.
+            return;
+        };
+        if let Call::Grant { lease, .. } = &mut self.call
+            && self.last_endpoint.is_some_and(|last| last != endpoint)
+        {
+            *lease = sender.out.random.lease_id();
+        }
+        self.last_endpoint = Some(endpoint);
+        self.sent.push(sender.send(endpoint, self.call.clone()));
+        if self.sent.len() == 1 && !sender.must_back_off {
+            let limit =
+                if URGENT_OPERATIONS.contains(&self.call.operation()) { URGENT_HEDGE_DELAY } else { Duration::MAX };
+            let hedge_delay = sender.hedge_delay.min(limit).max(sender.expected_max);
+            self.resend_at = Some(sender.now.boot.after(hedge_delay));
+        }
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unchecked_time_subtraction, reason = "a test that subtracts too much should panic")]
+mod tests {
+    use super::*;
+    use crate::ids::ClusterId;
+    use crate::response_time::ResponseTime;
+    use crate::time::WallTime;
+
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    const HEDGE: Duration = Duration::from_millis(500);
+
+    fn timeouts() -> Timeouts {
+        Timeouts::new(TIMEOUT, ResponseTime::default())
+    }
+
+    struct Fixture {
+        pending: PendingRequests,
+        endpoints: EndpointPool,
+        random: Random,
+        out: Outbox,
+        now: u64,
+    }
+
+    impl Fixture {
+        fn new(endpoints: usize) -> Self {
+            let mut random = Random::from_seed(1);
+            let mut endpoints = EndpointPool::new(Instant::from_nanos(0), endpoints, &mut random);
+            for id in endpoints.ids() {
+                endpoints.mark_probed(Instant::from_nanos(0), id);
+                endpoints.note_response(id, ClusterId(1));
+            }
+            Self {
+                pending: PendingRequests::default(),
+                endpoints,
+                random,
+                out: Outbox::new(Random::from_seed(2), None),
+                now: 0,
+            }
+        }
+
+        fn now(&self) -> ClockReading {
+            ClockReading { boot: Instant::from_nanos(self.now), wall: WallTime::from_unix_nanos(0) }
+        }
+
+        fn pass(&mut self, duration: Duration) {
+            self.now += u64::try_from(duration.as_nanos()).expect("a test does not last 584 years");
+        }
+
+        fn with_sender(&mut self, act: impl FnOnce(&mut PendingRequests, &mut RequestSender<'_>)) {
+            let now = self.now();
+            let mut sender = RequestSender {
+                now,
+                min_revision: Revision(5),
+                attempt_timeout: TIMEOUT,
+                hedge_delay: HEDGE,
+                expected_max: Duration::ZERO,
+                must_back_off: false,
+                queued: None,
+                allowed_deletes: AllowedDeletes::All,
+                endpoints: &self.endpoints,
+                out: &mut self.out,
+            };
+            act(&mut self.pending, &mut sender);
+        }
+
+        fn request(&mut self, call: Call) {
+            self.with_sender(|pending, sender| pending.request(sender, call));
+        }
+
+        fn send_due(&mut self) -> usize {
+            let before = self.out.effects().count();
+            self.with_sender(PendingRequests::send_due);
+            self.out.effects().count() - before
+        }
+
+        fn sent(&self) -> Vec<(OpId, EndpointId)> {
+            let request = |effect: &Effect| {
+                if let Effect::Etcd(EtcdEffect::Request(request)) = effect {
+                    Some((request.id, request.endpoint))
+                } else {
+                    None
+                }
+            };
+            self.out.effects().filter_map(request).collect()
+        }
+    }
+
+    fn revoke(lease: i64) -> Call {
+        Call::Revoke { lease: LeaseId(lease) }
+    }
+
+    #[test]
+    fn an_urgent_call_is_hedged_sooner_than_others() {
+        let mut fixture = Fixture::new(2);
+        fixture.request(revoke(1));
+        fixture.request(Call::Observe { place: None });
+        fixture.pass(URGENT_HEDGE_DELAY);
+        assert_eq!(fixture.send_due(), 1);
+        fixture.pass(HEDGE - URGENT_HEDGE_DELAY);
+        assert_eq!(fixture.send_due(), 1);
+    }
+
+    #[test]
+    fn a_new_call_replaces_an_earlier_one_of_the_same_operation() {
+        let mut fixture = Fixture::new(1);
+        fixture.request(revoke(1));
+        fixture.request(revoke(2));
+        let sent = fixture.sent();
+        assert!(fixture.pending.finish(sent[0].0).is_none());
+        let (call, how) = fixture.pending.finish(sent[1].0).expect("the request is pending");
+        assert_eq!((call, how.min_revision, how.id), (revoke(2), Revision(5), sent[1].0));
+        assert!(fixture.pending.finish(sent[1].0).is_none(), "once");
+    }
+
+    #[test]
+    fn a_call_is_hedged_once_on_another_endpoint() {
+        let mut fixture = Fixture::new(3);
+        fixture.request(revoke(1));
+        fixture.pass(URGENT_HEDGE_DELAY - Duration::from_nanos(1));
+        assert_eq!(fixture.send_due(), 0);
+        fixture.pass(Duration::from_nanos(1));
+        assert_eq!(fixture.send_due(), 1);
+        let sent = fixture.sent();
+        assert_ne!(sent[0].1, sent[1].1);
+        fixture.pass(HEDGE * 2);
+        assert_eq!(fixture.send_due(), 0);
+        assert!(fixture.pending.finish(sent[0].0).is_some());
+        assert!(fixture.pending.finish(sent[1].0).is_none(), "the first answer completes the request");
+    }
+
+    #[test]
+    fn a_call_to_a_single_endpoint_is_not_hedged() {
+        let mut fixture = Fixture::new(1);
+        fixture.request(revoke(1));
+        fixture.pass(HEDGE);
+        assert_eq!(fixture.send_due(), 0);
+        assert_eq!(fixture.pending.deadline(timeouts()), Some(Instant::from_nanos(0).after(TIMEOUT)));
+    }
+
+    #[test]
+    fn a_failed_call_is_retried_with_a_backoff_of_up_to_half_a_second() {
+        let mut fixture = Fixture::new(1);
+        fixture.request(revoke(1));
+        let mut waits = Vec::new();
+        for _ in 0..8 {
+            let (id, _) = *fixture.sent().last().expect("a request was sent");
+            let now = fixture.now();
+            let failed = fixture.pending.note_failure(now, &mut fixture.random, id);
+            assert_eq!(failed, Some((EndpointId(0), Operation::Revoke)));
+            let again = fixture.pending.deadline(timeouts()).expect("the request will be retried");
+            let wait = again.since(fixture.now().boot);
+            waits.push(wait);
+            fixture.pass(wait);
+            assert_eq!(fixture.send_due(), 1);
+        }
+        assert!(waits[0] >= Duration::from_millis(25) && waits[0] <= Duration::from_millis(50), "{waits:?}");
+        assert!(waits[7] >= Duration::from_millis(250) && waits[7] <= Duration::from_millis(500), "{waits:?}");
+    }
+
+    #[test]
+    fn a_failed_request_does_not_end_its_hedge() {
+        let mut fixture = Fixture::new(2);
+        fixture.request(revoke(1));
+        fixture.pass(HEDGE);
+        fixture.send_due();
+        let sent = fixture.sent();
+        let now = fixture.now();
+        fixture.pending.note_failure(now, &mut fixture.random, sent[0].0);
+        assert_eq!(fixture.send_due(), 0);
+        assert!(fixture.pending.finish(sent[1].0).is_some());
+    }
+
+    #[test]
+    fn a_request_is_overdue_from_its_timeout_on() {
+        let mut fixture = Fixture::new(1);
+        fixture.request(revoke(1));
+        let just_before = Instant::from_nanos(0).after(TIMEOUT - Duration::from_nanos(1));
+        assert_eq!(fixture.pending.expire(just_before, &mut fixture.random, timeouts()), []);
+        let overdue = fixture.pending.expire(Instant::from_nanos(0).after(TIMEOUT), &mut fixture.random, timeouts());
+        assert_eq!(overdue, [(EndpointId(0), Operation::Revoke)]);
+        assert!(fixture.pending.finish(fixture.sent()[0].0).is_some(), "its response still counts");
+    }
+
+    #[test]
+    fn a_call_that_was_given_up_is_not_pending() {
+        let mut fixture = Fixture::new(1);
+        fixture.request(revoke(1));
+        fixture.request(Call::Confirm);
+        fixture.pending.give_up(Operation::Revoke);
+        assert!(!fixture.pending.is_pending(Operation::Revoke) && fixture.pending.is_pending(Operation::Confirm));
+        fixture.pending.give_up_all();
+        assert_eq!(fixture.pending.deadline(timeouts()), None);
+    }
+}
