@@ -1,5 +1,5 @@
-//! Bellwether's rules as state machines: who leads ([`election`]), which of its processes acts ([`owners`]), who runs
-//! a scheduled job ([`once`]), and who holds a named lock ([`locks`]).
+//! Bellwether's rules as state machines: who leads ([`election`]), which of the leader's processes acts ([`owners`]),
+//! who runs a scheduled job ([`once`]), and who holds a named lock ([`locks`]).
 //!
 //! This crate does no IO, reads no clock, starts no thread and has no randomness of its own. `clippy.toml` forbids all
 //! of that. So the same input always gives the same output, and the tests run the code that is shipped.
@@ -11,9 +11,9 @@
 //! 1. Publish the [`View`](election::View). Only [`View::leads`](election::View::leads) says who may act.
 //! 2. Carry out each [`Effect`](election::Effect), in order.
 //! 3. Wait for an [`Event`](election::Event), but no longer than `poll_timeout`.
-//! 4. Hand in the event or the timeout, with a reading of the clock.
+//! 4. Pass the event or the timeout to the candidate, with a reading of the clock.
 //!
-//! This driver keeps the record of the lock in a variable, and has a clock that jumps to the next timeout:
+//! The driver in this example keeps the lock's record in a variable, and has a clock that jumps to the next timeout:
 //!
 //! ```
 //! use bellwether_core::{election::*, ids::*, time::*, timings::*};
@@ -45,7 +45,7 @@
 //!     }
 //! }
 //!
-//! // Without a renewal the right to lead ends, even if nobody calls the candidate again.
+//! // Without a renewal, leadership ends at its deadline, even if nobody calls the candidate again.
 //! assert!(!candidate.view().leads(at(now.boot.after(timings.lease_ttl()))));
 //! ```
 

@@ -1,7 +1,7 @@
-//! The interface between leadership and the lock. Leadership does not know how a lock is won, kept and lost. The lock
-//! knows no details of answers, work, labels and the application.
+//! The interface between leadership and the lock. Leadership does not know how a lock is acquired, renewed and lost.
+//! The lock knows no details of `/leader`, the work, the pod's label and the application.
 //!
-//! Leadership tells the lock what it wants with a [`DesiredState`]. The lock reports what happened with a [`LockUpdate`].
+//! Leadership tells the lock what it wants in a [`DesiredState`]. The lock reports what happened in a [`LockUpdate`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,37 +19,37 @@ use crate::time::{Instant, Until};
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own, and all combinations occur")]
 pub(super) struct DesiredState {
     pub(super) task: LockTask,
-    /// Clients may still rely on answers that were given as leader.
+    /// Whether 200 responses of `/leader` may still be valid, so that clients may rely on them.
     pub(super) responses_are_valid: bool,
-    /// Work that was started as leader is still running. A standby must not claim the lock meanwhile.
+    /// Whether a command or hook of one of this candidate's terms still runs. A standby must not claim meanwhile.
     pub(super) work_is_running: bool,
-    /// The candidate that is to lead after this one.
+    /// In a switchover, the candidate that is to lead after this one.
     pub(super) successor: Option<Successor>,
-    /// Whether a leader wants to be told the standbys.
+    /// How actively the lock must look for standbys to which this leader could hand over.
     pub(super) search: Search,
-    /// What to tell the other candidates about the pod.
+    /// What to tell the other candidates about this candidate's pod.
     pub(super) readiness: Readiness,
-    /// Tell them that this standby has a worker, and can take over from a leader that has none.
+    /// Whether to tell the other candidates that this standby has a worker, and can replace a leader that has none.
     pub(super) has_worker: bool,
-    /// Show them no priority, because this candidate's command has failed recently.
+    /// Whether to show the other candidates the priority 0, because this candidate's command has failed recently.
     pub(super) hides_priority: bool,
-    /// The pod is being deleted, so this candidate will not claim the lock again.
+    /// Whether the pod is being deleted, in which case this candidate will not claim the lock again.
     pub(super) is_pod_deleted: bool,
-    /// It is not known yet whether this candidate may join, so its start is not over.
+    /// Whether the search for pods that use another lock has no result yet. Until it has, this candidate is starting.
     pub(super) is_lock_check_pending: bool,
-    /// What the heartbeat wants. Leadership leaves it empty.
+    /// What the heartbeat wants from the lock. Leadership leaves this field empty, and the candidate fills it in.
     pub(super) deputy: DeputyDesiredState,
 }
 
-/// What the heartbeat wants from the lock.
+/// What the heartbeat between a leader and its deputy wants from the lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct DeputyDesiredState {
-    /// See [`LeaderDeadlines::promised`].
+    /// The end of leadership according to the deputy's last promise. See [`LeaderDeadlines::promised`].
     pub(super) promised: Option<Until>,
     pub(super) naming: Naming,
     pub(super) task: DeputyTask,
-    /// The leader must find out whether the store responds to it. So it reads at this instant, unless a request that
-    /// was sent from then on has had a response.
+    /// When the leader must send a read to find out whether it still reaches the store. The read is not needed if a
+    /// request that was sent at or after this instant has had a response.
     pub(super) tests_store_at: Option<Instant>,
 }
 
@@ -59,7 +59,7 @@ pub(super) enum Naming {
     #[default]
     Nobody,
     Name(NamedDeputy),
-    /// Nobody, and the lock must prove that at once, because an earlier write may have named a deputy or may still do so.
+    /// Name no deputy, and prove that at once with a write, because an earlier write may have named one or may still.
     Dismiss,
 }
 
@@ -69,54 +69,53 @@ impl Naming {
     }
 }
 
-/// What the lock must do for a standby's side of the heartbeat.
+/// What the lock must do for a standby that is the leader's deputy or may become it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum DeputyTask {
     #[default]
     None,
-    /// A connection to the leader ended at this instant. Read its `peer` again, unless a watch shows that.
+    /// The connection to the leader ended at `from`. Read the leader's heartbeat port again, unless a watch shows it.
     Find { from: Instant },
-    /// Read once at this instant or later, to find out which deputy the lock names.
+    /// Read the lock once, at `from` or later, to find out which deputy it names.
     Check { from: Instant },
-    /// Release each version of the lock that names this deputy.
+    /// Release the silent leader's lock, but only in a version that names this deputy.
     Release(DeputyId),
 }
 
-/// What the lock shows to a standby's side of the heartbeat.
+/// Who holds the lock, as far as a standby's side of the heartbeat must know.
 #[derive(Clone, Debug)]
 pub(super) enum SeenHolder {
-    /// The lock has not been read, or it is an old record.
+    /// The lock has not been read yet, or its record is old: a failover of the store may have lost later writes.
     Unknown,
     NoOtherLeader,
     Leader(SeenLeader),
 }
 
-/// The term of another candidate.
+/// Another candidate that holds the lock, with its fencing token, its heartbeat port and its deputy.
 #[derive(Clone, Debug)]
 pub(super) struct SeenLeader {
     pub(super) identity: Identity,
     pub(super) token: Revision,
     pub(super) peer: Option<Peer>,
     pub(super) deputy: Option<NamedDeputy>,
-    /// This is no older than a read that was sent at this instant.
+    /// The other fields are at least as recent as a read that was sent at this instant.
     pub(super) read_sent: Instant,
-    /// This standby is among the few that claim first.
+    /// Whether this standby is among the first few in the line, which claim a free lock first.
     pub(super) is_at_front: bool,
 }
 
-/// How much a leader wants to know about the standbys.
+/// How actively a leader looks for a successor among the standbys, from the least to the most active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Search {
     None,
-    /// What the lock reads anyway.
+    /// Report the standbys that the lock sees in the reads that it sends anyway.
     Passive,
-    /// The lock must read them again and again.
+    /// Read the standbys periodically, if the store shows enough about them to choose a successor.
     Active,
-    /// The same, also if it can tell nothing about them but that they wait.
+    /// Read the standbys periodically, even if the store shows only that they are waiting, as etcd's queue layout does.
     AnyStandby,
 }
 
-/// What the lock must do now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LockTask {
     /// Only find out which candidate leads.
@@ -128,15 +127,14 @@ pub(super) enum LockTask {
         /// During a cool-down: let other candidates claim first until this instant.
         not_before: Option<Instant>,
     },
-    /// Keep the lock and the right to lead. The drain of a planned stop needs both, too.
+    /// Renew the lock and extend the leadership deadline, for a leader or for work that finishes in a planned stop.
     Lead,
-    /// The right to lead has ended. Find out at once whether the lock is still held.
+    /// The leadership deadline has passed (jeopardy). Find out at once whether the lock is still held.
     Regain,
-    /// This candidate does not lead any more. Keep the lock until its answers, its work and its label are settled.
+    /// Renew the lock in a step-down, while the 200 responses expire, the work ends and the pod's label is removed.
     Keep,
-    /// Release the lock.
     Release {
-        /// The process ends, so stop being a candidate as well.
+        /// Whether the process ends, so that the lock must also withdraw this candidate from the election.
         leave: bool,
     },
 }
@@ -150,53 +148,53 @@ impl LockTask {
     }
 }
 
-/// What happened to the lock.
+/// What the lock reports to leadership.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum LockUpdate {
-    /// The start is over: the state of the lock is known. The reason says whether this candidate waits for the lock.
+    /// The state of the lock is known, so the start is over. The reason says whether this candidate waits for the lock.
     Ready(Reason),
-    /// The lock tries to resume the term of an earlier process, whose answers are valid for at most this long.
+    /// The lock tries to resume the term of an earlier process, whose 200 responses are valid for at most `validity`.
     Resuming { validity: Duration },
-    /// The cool-down is over, because this candidate holds the lock or may enter the queue again. Whether it may lead
-    /// is not known yet.
+    /// The cool-down after a resignation is over, because this candidate holds the lock or may enter etcd's queue
+    /// again. Whether this candidate may lead is not known yet.
     CoolDownEnded,
-    /// This candidate now leads this term, for this reason.
+    /// This candidate has acquired the lock or resumed an earlier process's term, and now leads `term`.
     Won { term: Term, deadlines: LeaderDeadlines, reason: Reason },
-    /// The right to lead now ends later or earlier than before.
+    /// The leadership deadline is now later or earlier than before.
     DeadlinesChanged(LeaderDeadlines),
-    /// After [`LockTask::Regain`]: the lock was held all the time. The promise may still be missing.
+    /// After [`LockTask::Regain`]: the lock was held all the time. Leading again may still need a deputy's promise.
     Regained(LeaderDeadlines),
-    /// The lock is lost.
+    /// This candidate has lost the lock.
     Lost(Reason),
     /// If this candidate leads, it must resign and let others lead for a while.
     MustResign(Reason),
     /// The standbys that can lead, in the order of their registration. Only a leader is told.
     Standbys(Vec<Standby>),
-    /// After [`Successor::Proposed`]: the store has answered, and that candidate has not accepted yet.
+    /// After [`Successor::Proposed`]: the store has responded, but the proposed successor has not accepted yet.
     SuccessorInvited,
-    /// After [`Successor::Proposed`]: whether that candidate can lead next.
+    /// After [`Successor::Proposed`]: whether the proposed successor can lead next.
     SuccessorChecked(Result<(), HandoverRefusal>),
-    /// For the heartbeat: the lock is still held, and names this deputy. No write that was sent so far can make it name
-    /// another one.
+    /// For the heartbeat: the lock is still held, and names this deputy or none. No write that was sent so far can make
+    /// the lock name another deputy.
     Named(Option<DeputyId>),
     /// [`LockTask::Release`] is done: the lock is released, or it will expire.
     Released,
 }
 
-/// The right to lead, with its end.
+/// The limits on this candidate's leadership. [`earliest`](Self::earliest) makes the leadership deadline of them.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct LeaderDeadlines {
-    /// The end according to the last renewal.
+    /// The end of leadership according to the last renewal of the lock.
     pub(super) until: Until,
-    /// A possibly earlier end, set when the keep-alive stream has closed.
+    /// The end of the reconnect window, a limited time to renew again after etcd's keep-alive stream has closed.
     pub(super) reconnect_by: Option<Instant>,
-    /// While the lock may name a deputy: the end according to its last promise.
+    /// The end of leadership according to the deputy's last promise. Present while the lock may name a deputy.
     pub(super) promised: Option<Until>,
 }
 
 impl LeaderDeadlines {
-    /// The instant from which this candidate must not act as leader. The reconnect window does not apply with a promise,
-    /// which shows that the leader is not cut off.
+    /// The leadership deadline: the instant from which this candidate must not act as leader. `reconnect_by` does not
+    /// apply while there is a deputy's promise, because the promise shows that the leader is not cut off.
     pub(super) fn earliest(&self) -> Until {
         match self.promised {
             Some(promised) if Protection::PromiseAlone.is_off() => promised,
@@ -209,21 +207,21 @@ impl LeaderDeadlines {
 /// What the lock has last told leadership about this candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LockStatus {
-    /// Nothing yet: the candidate is starting.
+    /// The lock has reported nothing yet, because the candidate is starting.
     Unknown,
-    /// It does not hold the lock, or must not lead with it.
+    /// The candidate does not hold the lock, or must not lead with it.
     NoTerm,
-    /// It leads this term, or led it and has neither lost nor released the lock yet.
+    /// The candidate leads this term, or led it and has neither lost nor released the lock yet.
     Holding(Term),
 }
 
-/// The lock's side of the interface.
+/// A lock's link to leadership: what leadership wants, what it has been told, and the updates that wait for it.
 #[derive(Clone, Debug)]
 pub(super) struct LeadershipLink {
     pub(super) desired: DesiredState,
     pub(super) status: LockStatus,
     updates: VecDeque<LockUpdate>,
-    /// The right to lead that leadership was last told.
+    /// The deadlines that were last reported to leadership, so that only a change is reported again.
     reported: Option<LeaderDeadlines>,
 }
 
@@ -232,7 +230,7 @@ impl LeadershipLink {
         Self { desired, status: LockStatus::Unknown, updates: VecDeque::new(), reported: None }
     }
 
-    /// The next update for leadership. `deadlines` is the current right to lead, if there is one.
+    /// The next update for leadership. `deadlines` comes from the lock's last renewal, if there is one.
     pub(super) fn poll(&mut self, deadlines: Option<LeaderDeadlines>) -> Option<LockUpdate> {
         if let Some(update) = self.updates.pop_front() {
             return Some(update);
@@ -242,7 +240,7 @@ impl LeadershipLink {
         (self.reported.replace(deadlines) != Some(deadlines)).then_some(LockUpdate::DeadlinesChanged(deadlines))
     }
 
-    /// The right that a renewal gives, limited by the deputy's promise.
+    /// Limits the deadlines of a renewal by the deputy's promise, if there is one.
     pub(super) const fn limit(&self, deadlines: LeaderDeadlines) -> LeaderDeadlines {
         LeaderDeadlines { promised: self.desired.deputy.promised, ..deadlines }
     }
@@ -251,7 +249,7 @@ impl LeadershipLink {
         self.updates.push_back(update);
     }
 
-    /// Ends the start: the state of the lock is known.
+    /// Tells leadership that the state of the lock is known, which ends this candidate's start.
     pub(super) fn report_ready(&mut self, reason: Reason) {
         self.status = LockStatus::NoTerm;
         self.notify(LockUpdate::Ready(reason));
@@ -264,7 +262,7 @@ impl LeadershipLink {
         self.notify(LockUpdate::Won { term, deadlines, reason });
     }
 
-    /// A renewal has shown that the lock was held all the time, although `until` had passed.
+    /// Tells leadership that a renewal has shown the lock to be held all the time, although the deadline had passed.
     pub(super) fn regain(&mut self, deadlines: LeaderDeadlines) {
         let deadlines = self.limit(deadlines);
         self.reported = Some(deadlines);
@@ -277,7 +275,6 @@ impl LeadershipLink {
         self.notify(LockUpdate::Lost(reason));
     }
 
-    /// The lock is released, or it will expire.
     pub(super) fn report_released(&mut self) {
         if !self.is_leaving() {
             self.status = LockStatus::NoTerm;
@@ -286,7 +283,7 @@ impl LeadershipLink {
         self.notify(LockUpdate::Released);
     }
 
-    /// Ends the cool-down. Whether this candidate may lead is decided separately.
+    /// Ends the cool-down after a resignation. Whether this candidate may lead is decided separately.
     pub(super) fn end_cool_down(&mut self) {
         if let LockTask::Contend { not_before } = &mut self.desired.task {
             *not_before = None;
@@ -294,7 +291,7 @@ impl LeadershipLink {
         self.notify(LockUpdate::CoolDownEnded);
     }
 
-    /// The earliest instant for a claim, unless no other candidate wants the lock.
+    /// The end of the cool-down. Before it, this candidate claims the lock only if no other candidate wants it.
     pub(super) const fn not_before(&self) -> Option<Instant> {
         match self.desired.task {
             LockTask::Contend { not_before } => not_before,
@@ -327,7 +324,7 @@ impl LeadershipLink {
         responses_are_valid || work_is_running || task == LockTask::Keep || self.leading_term().is_some()
     }
 
-    /// Whether the process ends.
+    /// Whether the lock is being released because the process ends.
     pub(super) fn is_leaving(&self) -> bool {
         self.desired.task == LockTask::Release { leave: true }
     }
@@ -337,22 +334,22 @@ impl LeadershipLink {
         self.status == LockStatus::Unknown && !self.desired.task.is_standing_down()
     }
 
-    /// Whether it is a standby or an observer.
+    /// Whether this candidate is a standby or an observer.
     pub(super) fn is_standing_by(&self) -> bool {
         self.status == LockStatus::NoTerm && !self.desired.task.is_standing_down()
     }
 
-    /// Whether it is starting, a standby or an observer.
+    /// Whether this candidate is starting, a standby or an observer.
     pub(super) fn is_follower(&self) -> bool {
         self.is_starting() || self.is_standing_by()
     }
 
-    /// Whether its right to lead has ended, and it is not known yet whether it still holds the lock.
+    /// Whether the leadership deadline has passed, and it is not known yet whether this candidate still holds the lock.
     pub(super) fn is_in_jeopardy(&self) -> bool {
         self.term().is_some() && self.desired.task == LockTask::Regain
     }
 
-    /// The term that it leads, or may lead again after jeopardy.
+    /// The term that this candidate leads, or may lead again after jeopardy.
     pub(super) fn term(&self) -> Option<Term> {
         match self.status {
             LockStatus::Holding(term) if !self.desired.task.is_standing_down() => Some(term),
@@ -360,7 +357,7 @@ impl LeadershipLink {
         }
     }
 
-    /// The term that it leads now.
+    /// The term that this candidate leads now. `None` in jeopardy.
     pub(super) fn leading_term(&self) -> Option<Term> {
         self.term().filter(|_| !self.is_in_jeopardy())
     }

@@ -1,8 +1,8 @@
 //! Effects: what the core tells the driver to do.
 //!
 //! The driver first publishes the view. Then it takes the effects in order with
-//! [`poll_effect`](super::Candidate::poll_effect). Each request has an id, and its end is reported as one
-//! [`Event`](super::Event) with the same id. The core ignores other ids, so a late answer does no harm.
+//! [`poll_effect`](super::Candidate::poll_effect). Each request has an id, and its result is reported as one
+//! [`Event`](super::Event) with that id. The core ignores ids that it no longer awaits, so a late result does no harm.
 
 use super::etcd::EtcdEffect;
 use super::heartbeat::HeartbeatEffect;
@@ -17,34 +17,34 @@ use crate::time::{Instant, Until};
 pub enum Effect {
     /// Communicate with etcd.
     Etcd(EtcdEffect),
-    /// Read, write or watch the shared record.
+    /// Read, write or watch the record that is the lock: a Kubernetes Lease, a row or a file.
     Record(RecordEffect),
-    /// Communicate with the leader or with a standby.
+    /// Communicate with the leader or with a standby over a heartbeat connection.
     Heartbeat(HeartbeatEffect),
-    /// Report `Event::ResponsesExpired` when every answer that was computed from an older view has been sent, and the
-    /// validity of the last one (`valid_for_ms`) has expired.
+    /// Report `Event::ResponsesExpired` when every 200 response that was computed from an older view has been sent, and
+    /// the validity of the last one (`valid_for_ms`) has expired.
     AwaitResponseExpiry(OpId),
-    /// Make this role visible in the cluster, in place of every earlier one. Then report `Event::LabelSet`.
+    /// Label the pod with this role, in place of any earlier role. Then report `Event::LabelSet`.
     SetLabel(LabelUpdate),
-    /// Start the work: what runs only while this candidate leads. No other work is running at that moment.
+    /// Start the work: the command or hook that runs only while this candidate leads. No earlier work is still running.
     StartWork {
-        /// The id of the work, for events and later effects.
+        /// The id by which events and later effects refer to this work.
         id: OpId,
-        /// The term in which it runs.
+        /// The term in which the work runs.
         term: Term,
         /// From this instant on the work must be stopped, even without `StopWork`.
         until: Until,
     },
-    /// The work must end at another instant: later after a renewal, earlier after the keep-alive stream has ended or with
-    /// a deputy. The guardian must have the order before a later effect is carried out.
+    /// Move the work's deadline: later after a renewal, or earlier because the keep-alive stream has ended or a deputy
+    /// was named. The watchdog must have the new deadline before a later effect is carried out.
     ExtendWork {
         /// The id of the work.
         id: OpId,
         /// From this instant on the work must be stopped.
         until: Until,
     },
-    /// Ask this work to end, in a planned stop. Report `Event::WorkStopped` when all of it has ended. `ExtendWork` still
-    /// applies. `StopWork` or another `DrainWork` may follow, and can only shorten the time.
+    /// Ask this work to finish, in a planned stop. Report `Event::WorkStopped` when all of it has ended. `ExtendWork`
+    /// still applies. `StopWork` or another `DrainWork` may follow, and can only shorten the time.
     DrainWork {
         /// The id of the work.
         id: OpId,
@@ -60,10 +60,10 @@ pub enum Effect {
     },
     /// Save this state for the next process of this candidate, in place of the state saved before.
     SaveState(SavedState),
-    /// Delete the saved state. This must be done before the next effect is carried out, which may release the lock. If
-    /// this process dies then, the store may apply the release late, after the next process has resumed the term.
+    /// Delete the saved state before carrying out the next effect, which may release the lock. Otherwise this process
+    /// could die, the next process could resume the term, and the store could then apply the delayed release.
     DeleteState,
-    /// Write this to the log and the metrics.
+    /// Write this notice to the log and the metrics.
     Tell(Notice),
     /// The candidate has stopped, so the driver must end.
     Exit,
@@ -72,31 +72,31 @@ pub enum Effect {
 /// The role that a candidate's pod must show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LabelUpdate {
-    /// Comes back in `Event::LabelSet`.
+    /// The id that `Event::LabelSet` must repeat.
     pub id: OpId,
     /// What the label and the annotation must say.
     pub role: Role,
 }
 
-/// The role of a candidate, for clients that route by it. It gives no right to lead: only the view's `until` does.
+/// The role that the pod's label shows, for clients that route by it. Only the view says whether a candidate may act.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// Neither leader nor follower: it is starting, in jeopardy, standing down or an observer.
+    /// The candidate is neither leader nor follower: it is starting, in jeopardy, stepping down or an observer.
     Unknown,
-    /// A standby.
+    /// The candidate is a standby.
     Follower,
-    /// Leads this term.
+    /// The candidate leads.
     Leader {
-        /// The term. A pod that shows a lower one does not lead any more.
+        /// The term that the candidate leads. A pod that shows a lower term does not lead any more.
         term: Term,
-        /// The leader before, if this candidate saw one. Its pod may still show the leader's role.
+        /// The previous leader, if this candidate saw one. That leader's pod may still have the leader's label.
         predecessor: Option<Identity>,
     },
 }
 
 impl Role {
-    /// Whether both roles look the same in the cluster.
-    pub(super) fn looks_like(&self, other: &Self) -> bool {
+    /// Whether both roles give the pod the same label and annotation, in which the predecessor does not appear.
+    pub(super) fn has_same_label(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Leader { term, .. }, Self::Leader { term: others, .. }) => term == others,
             (Self::Leader { .. } | Self::Follower | Self::Unknown, _) => self == other,

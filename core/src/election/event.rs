@@ -14,22 +14,22 @@ use crate::workers::WorkerReport;
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// etcd answered, or the connection to it has changed.
+    /// etcd has responded, or the connection to it has changed.
     Etcd(EtcdEvent),
-    /// An inquiry from [`poll_term_end_query`](super::Candidate::poll_term_end_query) has ended.
+    /// The result of a query from [`poll_term_end_query`](super::Candidate::poll_term_end_query).
     Finding(Finding),
-    /// The store of the shared record answered, or the record has changed.
+    /// The store of the lock's record (a Lease, a row or a file) has responded, or the record has changed.
     Record(RecordEvent),
-    /// The leader or a standby has sent something, or its connection has ended.
+    /// The leader or a standby has sent a heartbeat message, or its connection has ended.
     Heartbeat(HeartbeatEvent),
-    /// After `Effect::AwaitResponseExpiry`: every answer computed before it has been sent and has expired.
+    /// After `Effect::AwaitResponseExpiry`: every 200 response computed before that effect was sent and has expired.
     ResponsesExpired {
-        /// The id of the effect that this answers.
+        /// The id from `Effect::AwaitResponseExpiry`.
         id: OpId,
     },
-    /// The role of this publication is visible in the cluster.
+    /// After `Effect::SetLabel`: the pod's label shows the requested role.
     LabelSet {
-        /// The publication's id.
+        /// The id from `Effect::SetLabel`.
         id: OpId,
     },
     /// The hook `--on-lead` has succeeded.
@@ -53,46 +53,46 @@ pub enum Event {
     Command(CommandState),
     /// The application's health is known, or has changed.
     AppHealth(AppHealth),
-    /// Why the application is not healthy, in words for people.
+    /// The reason why the application is not healthy, as text for people.
     AppHealthCause(Option<Arc<str>>),
     /// A worker of the application has come or gone.
     Worker(WorkerReport),
-    /// The first request of `/leader` has named an owner. Owners can ask for time to finish their work.
+    /// For the first time, a request to `/leader` has named an owner. Owners can ask for time to finish their work.
     OwnerAsked,
-    /// It is known for how long this candidate's pod runs.
+    /// News about how long this candidate's pod will run.
     PodLife {
-        /// While the pod is being deleted: when its grace period ends.
+        /// When the pod's grace period ends, if the pod is being deleted.
         ends_by: Option<Instant>,
-        /// The pod belongs to a Job.
+        /// Whether the pod belongs to a Kubernetes Job.
         is_of_job: bool,
     },
     /// The condition of this candidate's pod has changed.
     PodCondition(PodCondition),
-    /// This candidate's pod is being deleted, so it is to begin no term.
+    /// This candidate's pod is being deleted, so the candidate must not begin another term.
     PodDeleted {
-        /// When its containers must have ended.
+        /// When the pod's containers must have ended.
         deadline: Instant,
     },
-    /// The search for pods of this election with another lock has a result.
+    /// The search for pods of this election that use another lock has a result.
     LockChecked(LockCheck),
-    /// After `Stop`: the application has ended, so it does not act on earlier answers any more.
+    /// After `Stop`: the application has exited, so it does not act on earlier 200 responses any more.
     AppExit,
-    /// After `Stop`: all programs that could have asked for the leader have ended, so none relies on an answer.
+    /// After `Stop`: all programs that could have requested `/leader` have exited, so none relies on a 200 response.
     ClientsGone,
-    /// SIGTERM or SIGINT: stand down in order and stop.
+    /// The process must step down in order and then exit, usually because of SIGTERM or SIGINT.
     Stop,
-    /// `POST /resign`: stand down, release the lock, and let other candidates claim first during the cool-down.
+    /// `POST /resign`: step down, release the lock, and let other candidates claim first during the cool-down.
     Resign {
-        /// Do not claim for this long, unless the lock has been free for a second: for two in a file or a row.
+        /// How long not to claim the lock, unless it has been free for one second (two seconds in a file or a row).
         cooldown: Duration,
     },
-    /// `POST /resign?to=`: resign if this candidate can lead, and let it claim first. The view shows the answer.
+    /// `POST /resign?to=`: resign if the candidate `to` can lead, and let it claim first. The view shows the result.
     HandOver {
-        /// Comes back in the answer. A new request replaces one that has no answer yet.
+        /// A number that `View::handover` repeats. A new request replaces a request that has no result yet.
         request: u64,
         /// The candidate that is to lead next.
         to: Identity,
-        /// As for `Resign`.
+        /// How long this candidate lets the others claim first after it has resigned, as in `Resign`.
         cooldown: Duration,
     },
 }
@@ -103,50 +103,50 @@ impl From<EtcdEvent> for Event {
     }
 }
 
-/// What the command of `bellwether exec` does.
+/// The state of the command that `bellwether exec` runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandState {
-    /// It has not passed its probe yet, or waits for its next start after a late renewal.
+    /// The command has not passed its probe yet, or waits for its next start after a late renewal.
     Starting,
-    /// It runs, and has passed its probe if it has one.
+    /// The command runs, and has passed its probe if it has one.
     Working,
-    /// It has exited with 0, and not at once under `--restart always`.
+    /// The command has exited with 0. Under `--restart always`, an immediate exit counts as a failure instead.
     Succeeded,
-    /// It has ended in another way, could not be started, or was stopped because it failed its probe.
+    /// The command has ended without success, could not be started, or was stopped because it failed its probe.
     Failed,
 }
 
 /// The application's health.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppHealth {
-    /// It may act as leader.
+    /// The application may act as leader.
     Healthy,
-    /// It has not started yet, so it cannot act as leader.
+    /// The application has not started yet, so it cannot act as leader.
     NotStarted,
-    /// It must not act as leader.
+    /// The application has failed its health check, and must not act as leader.
     Unhealthy,
 }
 
 /// Whether the Services of a candidate's pod send requests to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodCondition {
-    /// It is not known, or does not count.
+    /// The pod's condition is not known, or does not count for the election.
     Unknown,
     /// The Services send requests to the pod.
     Ready,
-    /// The Services send none, because a container or a readiness gate says so.
+    /// The Services send no requests to the pod, because a container or a readiness gate is not ready.
     NotReady,
-    /// The Services send none, although the containers claim to be ready. The pod's kubelet does not report any more.
+    /// The Services send no requests to the pod although its containers look ready: its kubelet has stopped reporting.
     KubeletSilent,
 }
 
-/// Whether another pod may act although this candidate holds its lock.
+/// Whether another pod could act as leader even while this candidate holds the lock, such as a pod with another lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LockCheck {
-    /// It is not known yet, so this candidate does not join the election yet.
+    /// The search for such pods has no result yet, so this candidate does not join the election yet.
     Pending,
-    /// None is known that this candidate has to wait for.
+    /// No pod is known that this candidate has to wait for.
     Passed,
-    /// This pod may.
+    /// The named pod could act as leader, so this candidate must not lead.
     Failed(PodConflict),
 }

@@ -1,5 +1,5 @@
-//! The kinds of lock. `--lock` chooses one. It is never detected: two replicas that detect different kinds would each
-//! elect a leader.
+//! One interface to both kinds of leader lock. `--lock` chooses the kind. The kind is never detected, because two
+//! replicas that detect different kinds would each elect a leader.
 
 use std::sync::Arc;
 
@@ -17,17 +17,15 @@ use crate::ids::{Address, Identity};
 use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
 
-/// The lock of a candidate.
+/// The part of a candidate that acquires, renews and releases the leader lock in its store.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "a candidate has one")]
 pub(super) enum Lock {
-    /// A key in etcd.
     Etcd(EtcdLock),
-    /// A shared record.
+    /// A record that is updated by compare-and-swap: a Kubernetes Lease, a row or a file.
     Record(RecordLock),
 }
 
-/// Evaluates the same expression for each kind of lock.
 macro_rules! dispatch {
     ($lock:expr, $it:ident => $result:expr) => {
         match $lock {
@@ -50,12 +48,12 @@ impl Lock {
         dispatch!(self, lock => &mut lock.out)
     }
 
-    /// The terms that the lock has shown.
+    /// The log of the terms that this candidate has seen in the store, and of how they ended.
     pub(super) fn terms(&mut self) -> &mut TermLog {
         dispatch!(self, lock => &mut lock.terms)
     }
 
-    /// A record shows by itself how a term ended.
+    /// The next read that would explain how a term ended. Only etcd needs one, because a record shows that by itself.
     pub(super) fn poll_term_end_query(&mut self, now: Instant) -> Option<TermEndQuery> {
         match self {
             Self::Etcd(lock) => lock.poll_term_end_query(now),
@@ -63,7 +61,6 @@ impl Lock {
         }
     }
 
-    /// Handles an event from the lock's store.
     pub(super) fn handle_event(&mut self, now: ClockReading, event: Event) {
         match (self, event) {
             (Self::Etcd(lock), Event::Etcd(event)) => lock.handle_event(now, event),
@@ -78,12 +75,11 @@ impl Lock {
         dispatch!(self, lock => lock.set_desired_state(now, desired))
     }
 
-    /// The next update for leadership.
     pub(super) fn poll_update(&mut self) -> Option<LockUpdate> {
         dispatch!(self, lock => lock.poll_update())
     }
 
-    /// Gives up everything that has timed out. Must run before anything new is decided.
+    /// Gives up the requests and waits that have timed out. This must run before anything new is decided.
     pub(super) fn expire(&mut self, now: ClockReading) {
         dispatch!(self, lock => lock.expire(now));
     }
@@ -98,8 +94,8 @@ impl Lock {
         dispatch!(self, lock => lock.advance(now));
     }
 
-    /// The state to save, so that the next process of this candidate can resume the term. Present from the first
-    /// confirmed renewal until the lock is released or lost.
+    /// The state with which the next process of this candidate could resume the term or release the lock. A term of
+    /// this process has such a state from its first confirmed renewal until its release begins or the lock is lost.
     pub(super) fn saved_state(&self) -> Option<SavedState> {
         dispatch!(self, lock => lock.saved_state())
     }
@@ -109,7 +105,7 @@ impl Lock {
         dispatch!(self, lock => lock.may_remain(saved))
     }
 
-    /// When the lock must be handled next.
+    /// When the lock's next timer is due. This is not the leadership deadline.
     pub(super) fn deadline(&self) -> Option<Instant> {
         dispatch!(self, lock => lock.deadline())
     }
@@ -119,37 +115,38 @@ impl Lock {
         dispatch!(self, lock => lock.may_lead())
     }
 
-    /// When the leader becomes unknown, if the store reports nothing until then.
+    /// When another leader stops counting as known, if the store reports nothing until then.
     pub(super) fn leader_expires_at(&self) -> Option<Instant> {
         dispatch!(self, lock => lock.leader_expires_at())
     }
 
-    /// The leader, if it is another candidate. Never this one: an application that sees its own name may act as leader.
+    /// The leader, if it is another candidate. An application that saw its own name here might act as leader.
     pub(super) fn other_leader(&self, now: ClockReading) -> Option<KnownLeader> {
         dispatch!(self, lock => lock.other_leader(now))
     }
 
-    /// The address of that leader, as far as it is known.
+    /// The address of the other leader's leader port, as far as it is known.
     pub(super) fn leader_address(&self) -> Option<&Address> {
         dispatch!(self, lock => lock.leader_address())
     }
 
-    /// What a standby's side of the heartbeat must know.
     pub(super) fn seen_holder(&self) -> SeenHolder {
         dispatch!(self, lock => lock.seen_holder())
     }
 
-    /// Whether a deputy's release could succeed.
+    /// Whether the store responds and accepts this candidate's requests, so that its release as a deputy could succeed.
     pub(super) fn reaches_store(&self) -> bool {
         self.contact() == StoreContact::Connected && !matches!(self, Self::Etcd(lock) if lock.is_denied())
     }
 
-    /// Without that, a leader is better off as it is. A new deputy would bind it, and could release nothing.
+    /// Whether a write that names a deputy could succeed. If not, the leader should choose no new deputy: it would
+    /// depend on the promises of a deputy that could release nothing.
     pub(super) fn can_name_deputy(&self) -> bool {
         self.contact() == StoreContact::Connected && !matches!(self, Self::Etcd(lock) if !lock.can_name_deputy())
     }
 
-    /// Tells a record which standbys have a connection to this leader. In etcd their leases show that they live.
+    /// Tells a record lock which standbys have a heartbeat connection to this leader, so that it can find dead ones. In
+    /// etcd their leases show which standbys are alive.
     pub(super) fn note_callers(&mut self, now: ClockReading, calls: impl Fn(&Identity) -> bool) {
         match self {
             Self::Etcd(_) => {}
@@ -157,7 +154,7 @@ impl Lock {
         }
     }
 
-    /// When the newest request was sent that has had a response.
+    /// When the newest request was sent to which the store has responded.
     pub(super) const fn last_round_trip(&self) -> Option<Instant> {
         dispatch!(self, lock => lock.last_round_trip())
     }
@@ -166,17 +163,15 @@ impl Lock {
         dispatch!(self, lock => lock.response_time)
     }
 
-    /// Whether the store answers.
     pub(super) const fn contact(&self) -> StoreContact {
         dispatch!(self, lock => lock.contact())
     }
 
-    /// Why no candidate can lead with this lock, or why this one cannot until it is restarted.
+    /// Why no candidate can lead with this lock, or why this candidate cannot until it is restarted.
     pub(super) fn obstacle(&self) -> Option<NotLeading> {
         dispatch!(self, lock => lock.obstacle())
     }
 
-    /// Why a candidate that wants to lead does not.
     pub(super) fn why_not_leading(&self, now: ClockReading) -> NotLeading {
         match self {
             Self::Etcd(lock) => lock.why_not_leading(),
@@ -192,8 +187,8 @@ impl Lock {
         }
     }
 
-    /// The known candidates. In etcd the oldest comes first, in a record the leader and then the standbys in the order
-    /// of their claims.
+    /// The known candidates. In etcd the oldest comes first. In a record the leader comes first, and then the standbys
+    /// in the order in which they would claim.
     pub(super) fn candidates(&self) -> Vec<CandidateView> {
         match self {
             Self::Etcd(lock) => lock.candidates().to_vec(),
@@ -209,7 +204,6 @@ impl Lock {
         }
     }
 
-    /// The health of each endpoint of etcd.
     pub(super) fn endpoint_views(&self) -> Vec<EndpointView> {
         match self {
             Self::Etcd(lock) => lock.endpoint_views(),
@@ -217,7 +211,6 @@ impl Lock {
         }
     }
 
-    /// etcd's alarms.
     pub(super) fn alarms(&self) -> Alarms {
         match self {
             Self::Etcd(lock) => lock.alarms(),

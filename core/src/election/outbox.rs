@@ -14,12 +14,12 @@ pub(super) struct Outbox {
     effects: VecDeque<Effect>,
     next_id: u64,
     pub(super) random: Random,
-    /// The state that is saved for the next process. This process or the one before it has saved it.
+    /// The state that is currently saved for the next process, whether by this process or by the previous one.
     saved: Option<SavedState>,
 }
 
 impl Outbox {
-    /// `saved` is the state that the process before this one saved.
+    /// `saved` is the state that the previous process of this candidate saved.
     pub(super) const fn new(random: Random, saved: Option<SavedState>) -> Self {
         Self { effects: VecDeque::new(), next_id: 0, random, saved }
     }
@@ -41,8 +41,8 @@ impl Outbox {
         if saved == self.saved {
             return;
         }
-        let was_of_term = self.saved.as_ref().is_some_and(|before| !before.is_for_release);
-        if saved.as_ref().is_none_or(|saved| saved.is_for_release && was_of_term) {
+        let was_for_resume = self.saved.as_ref().is_some_and(|before| !before.is_for_release);
+        if saved.as_ref().is_none_or(|saved| saved.is_for_release && was_for_resume) {
             // Delete the saved state before any request of this turn is sent. Otherwise this process could send a
             // release and die, the next process could resume the term, and the late release would remove its lock.
             // The queue can hold the effects of two turns, so an older `SaveState` may still be in it.

@@ -14,43 +14,43 @@ use crate::timings::Timings;
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own, and all combinations occur")]
 pub struct Settings {
-    /// Its name in the election.
+    /// The candidate's name in the election.
     pub identity: Identity,
-    /// `--epoch`
+    /// The value of `--epoch`.
     pub epoch: Epoch,
-    /// `--pod-revision`; `None`: unknown.
+    /// The value of `--pod-revision`. `None` if the pod's revision is unknown.
     pub pod_revision: Option<PodRevision>,
-    /// Its pod is known to be a Job's from the start.
+    /// Whether it is known from the start that the pod belongs to a Kubernetes Job.
     pub is_of_job: bool,
-    /// `--priority`
+    /// The value of `--priority`.
     pub priority: Priority,
-    /// `--prefer-after`; `None`: as leader it keeps the lock, whatever the priorities are.
+    /// The value of `--prefer-after`. With `None`, a leader never steps down for a standby with a higher priority.
     pub prefer_after: Option<Duration>,
-    /// The address of its leader port. With one, it also finds out the address of the leader.
+    /// The address of this sidecar's leader port. A candidate that has one also finds out the leader's address.
     pub address: Option<Address>,
-    /// Its heartbeat port. It counts only if the timings have a failover time.
+    /// This sidecar's heartbeat port. It is used only if the timings have a failover time.
     pub heartbeat: Option<Peer>,
     /// The lease TTL, and the intervals and limits that depend on it.
     pub timings: Timings,
     /// The kind of lock.
     pub lock: LockKind,
-    /// The seed of its pseudo-random numbers. Each candidate needs a different one, because lease ids come from it.
+    /// The seed of the pseudo-random numbers. Each candidate needs a different seed, because lease ids come from it.
     pub seed: u64,
     /// Distinguishes this process from all others, even from one with the same identity and the same lease.
     pub nonce: Nonce,
-    /// Whether the role is published. If not, the core sends no `Effect::SetLabel`.
+    /// Whether the pod is labelled with the candidate's role. If not, the core sends no `Effect::SetLabel`.
     pub labels_pod: bool,
-    /// Whether there is work to run as leader. If not, the core sends no `Effect::StartWork`.
+    /// Whether there is a command or hook to run as leader. If not, the core sends no `Effect::StartWork`.
     pub works: bool,
     /// Whether state is saved for the next process. If not, the core sends no `Effect::SaveState`.
     pub saves_state: bool,
-    /// Whether it may lead.
+    /// Whether this sidecar may lead, or only observes.
     pub part: Participation,
     /// Whether the application's health is checked.
     pub application: AppHealthCheck,
-    /// What holds until the first `Event::LockChecked`.
+    /// The result of the search for pods with another lock that applies until the first `Event::LockChecked`.
     pub lock_check: LockCheck,
-    /// What an earlier process of the same candidate left.
+    /// The state that an earlier process of the same candidate saved, and what this process must do with it.
     pub recovery: Recovery,
 }
 
@@ -81,7 +81,7 @@ impl Settings {
         }
     }
 
-    /// Its heartbeat port, if it has a deputy as leader and can be one as a standby.
+    /// This sidecar's heartbeat port, if it uses deputies: it has a failover time, and is not an observer.
     pub(super) fn peer(&self) -> Option<&Peer> {
         self.heartbeat.as_ref().filter(|_| self.timings.promise().is_some() && self.part == Participation::Candidate)
     }
@@ -92,7 +92,7 @@ impl Settings {
 pub enum LockKind {
     /// A key in etcd.
     Etcd(EtcdKeys),
-    /// A shared record, in a store of this kind.
+    /// A record that is updated by compare-and-swap (a Kubernetes Lease, a row or a file), in a store of this kind.
     Record(RecordKind),
 }
 
@@ -107,41 +107,41 @@ impl LockKind {
 /// Whether a sidecar may lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Participation {
-    /// It claims the lock, and leads when it has got it.
+    /// The sidecar claims the lock, and leads when it has acquired it.
     Candidate,
-    /// It only reports the leader (`--never-lead`). It has no lease and no registration.
+    /// The sidecar only reports the leader (`--never-lead`). It has no lease, and does not register as a candidate.
     Observer,
 }
 
 /// Whether the application's health is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppHealthCheck {
-    /// Not checked: it counts as healthy.
+    /// The application is not checked, and counts as healthy.
     NotChecked,
-    /// `Event::AppHealth` reports its health and `Event::AppExit` its end. Before the first `AppHealth` it is starting.
+    /// The application is starting until `Event::AppHealth` reports its health. A leader's stop awaits `AppExit`.
     Checked,
-    /// `Event::AppHealth` reports its health. A leader that stops does not wait for its end.
+    /// `Event::AppHealth` reports the application's health, but a leader that stops does not wait for it to exit.
     Watched,
 }
 
-/// What an earlier process of the same candidate left.
+/// The state that an earlier process of the same candidate saved, and what this process must do with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Recovery {
-    /// Nothing that can be used.
+    /// There is no saved state that can be used.
     Nothing,
-    /// A term to resume. The caller must make sure that no other process uses it any more.
+    /// A term to resume. The caller must make sure that no other process uses the term any more.
     Resume(SavedState),
     /// A lock to release, so that the next leader does not have to wait until it expires.
     Release {
         /// What the earlier process held.
         saved: SavedState,
-        /// When all answers that the earlier process can have given have expired.
+        /// When all 200 responses that the earlier process can have given have expired.
         not_before: Instant,
     },
 }
 
 impl Recovery {
-    /// A term that must not be resumed is released, whatever the caller has asked for.
+    /// Turns `Resume` into `Release` if the saved term must not be resumed, whatever the caller has asked for.
     pub(crate) fn checked(self, now: Instant) -> Self {
         match self {
             Self::Resume(saved) if !saved.is_resumable() => {
@@ -151,7 +151,7 @@ impl Recovery {
         }
     }
 
-    /// When the last answer of the earlier process expires, for a process that starts now.
+    /// When the last 200 response of the earlier process expires, for a process that starts at `now`.
     pub(crate) fn answers_until(&self, now: Instant) -> Instant {
         match self {
             Self::Nothing => now,
@@ -173,7 +173,7 @@ impl Recovery {
 /// The saved state: what the next process needs to resume a term after this process has died.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SavedState {
-    /// What the process held.
+    /// The etcd lease or the record that the process held.
     pub held: Held,
     /// How long the lock stays held after a renewal, in whole seconds.
     pub ttl: Duration,
@@ -181,14 +181,15 @@ pub struct SavedState {
     pub term: Term,
     /// When the last known renewal was sent. The lock is held for at least `ttl` after it.
     pub sent: Instant,
-    /// The longest validity that an answer of that process had: `--answer-validity`.
+    /// The longest time for which a 200 response of the saving process was valid: its `--answer-validity`.
     pub validity: Duration,
-    /// The process had not begun this term, or had given it up. A release may still arrive, so the term is never resumed.
+    /// Whether the next process may only release the lock. The saving process had not begun the term or had given it
+    /// up, so a release may still reach the store.
     pub is_for_release: bool,
 }
 
 impl SavedState {
-    /// Whether the process was moving its keys to a new lease. Its term is then released, and never resumed.
+    /// Whether the process was moving its etcd keys to a new lease. Its term is then released, and never resumed.
     #[must_use]
     pub const fn is_of_move(&self) -> bool {
         matches!(self.held, Held::EtcdLease { other_lease: Some(_), .. })
@@ -208,20 +209,20 @@ pub enum Held {
     EtcdLease {
         /// The cluster that the lease is in.
         cluster: ClusterId,
-        /// Its id, which the next process renews or revokes.
+        /// The lease's id, which the next process renews or revokes.
         lease: LeaseId,
-        /// The second lease of a move that is not complete. Either may have the keys, so the next process revokes both.
+        /// The second lease of an unfinished move of the keys. Either may have them, so the next process revokes both.
         other_lease: Option<LeaseId>,
     },
-    /// A shared record.
+    /// A record that names the process as its holder: a Kubernetes Lease, a row or a file.
     Record {
         /// The record's uid.
         uid: Uid,
-        /// The holder that it names.
+        /// The holder that the record names.
         holder: Holder,
         /// When the lock was claimed.
         acquired: WallTime,
-        /// Earlier processes whose claims may succeed instead of this one.
+        /// Earlier processes of this candidate whose unconfirmed claims may succeed instead of the claim of `holder`.
         claimants: Vec<Holder>,
     },
 }

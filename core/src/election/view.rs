@@ -17,48 +17,48 @@ use crate::protections::Protection;
 use crate::time::{ClockReading, Instant, Until, WallTime};
 use crate::workers::Worker;
 
-/// A snapshot of the candidate, with everything that is needed to answer a request at any later instant.
+/// A snapshot of the candidate, with everything that is needed to respond to a request at any later instant.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub struct View {
-    /// Grows with every published change.
+    /// A counter that grows with every published change of the view.
     pub version: u64,
-    /// Grows when the answer of `/leader` changes. A renewal does not count, because it only moves `until`.
+    /// A counter that grows when the response of `/leader` changes, apart from the deadline that a renewal moves.
     pub answer_version: u64,
     /// The state of the candidate.
     pub state: PublicState,
-    /// The term that this candidate leads, and its end. Present only while it leads.
+    /// The term that this candidate leads, and the leadership deadline. Present only while the candidate leads.
     pub lead: Option<Lead>,
-    /// While it stands down: until when no other candidate leads. A drain can outlast the right with which it began.
+    /// In a step-down: the term, and until when no other candidate leads. Renewals in a drain still move that deadline.
     pub draining: Option<Lead>,
-    /// Present while a planned stop would wait for the acting owner.
+    /// Present while a planned stop would wait for the acting owner (an application process) to finish its work.
     pub owner_drain: Option<OwnerDrain>,
-    /// While its pod is being deleted: when the grace period ends. No answer outlasts that.
+    /// When the pod's grace period ends, if the pod is being deleted. No 200 response is valid beyond that.
     pub ends_by: Option<Instant>,
-    /// Its pod is a Job's.
+    /// Whether this candidate's pod belongs to a Kubernetes Job.
     pub is_of_job: bool,
     /// The known leader, which can be this candidate. `None` if there is none, or if it cannot be known.
     pub leader: Option<KnownLeader>,
-    /// The address of that leader's leader port. `None` if it has none, or if it is not known yet.
+    /// The address of the known leader's leader port. `None` if it has none, or if the address is not known yet.
     pub leader_address: Option<Address>,
-    /// The deputy of that leader. In etcd a standby learns of a change some seconds late.
+    /// The deputy of the known leader. In etcd a standby learns of a change some seconds late.
     pub deputy: Option<DeputyView>,
-    /// `--epoch`.
+    /// The value of `--epoch`.
     pub epoch: Epoch,
     /// When this sidecar last saw `leader` change.
     pub since: WallTime,
     /// Whether this replica has a worker.
     pub worker: Worker,
-    /// Whether the lock's store answers.
+    /// Whether the lock's store responds.
     pub contact: StoreContact,
     /// Why this candidate does not lead; `None` while it does.
     pub not_leading: Option<NotLeading>,
-    /// The verdict on all reasons not to lead. `not_leading` is only the nearest of them.
+    /// Whether this candidate can lead, judged by all reasons against it. `not_leading` has only the most direct one.
     pub ability: Ability,
-    /// Why other replicas may be using another store or lock. In `not_leading`, the state or the application can hide it.
+    /// Why other replicas may be using another store or lock. `not_leading` may show a more direct reason instead.
     pub second_lock: Option<NotLeading>,
-    /// The oldest candidates, as of the last observation. With a Lease: the leader and the listed standbys.
+    /// The oldest candidates at the last read of etcd. In the other stores: the leader and the listed standbys.
     pub candidates: Vec<CandidateView>,
-    /// The number of all candidates at the last observation. `None` with a Lease, which does not list them all.
+    /// The number of all candidates at the last read of etcd. `None` in the other stores, which do not list them all.
     pub candidates_total: Option<u64>,
     /// The last terms this sidecar saw, newest first, at most `RECENT_TERMS_MAX`.
     pub recent_terms: Vec<RecentTerm>,
@@ -68,17 +68,17 @@ pub struct View {
     pub jeopardy_episodes: u64,
     /// The alarms that etcd has raised.
     pub alarms: Alarms,
-    /// The answer to the last request for a handover.
+    /// The result of the last request for a switchover to a named candidate.
     pub handover: Option<HandoverAnswer>,
 }
 
 /// How many terms `/status` shows. That is enough for a day with many failovers, and it limits the memory.
 pub const RECENT_TERMS_MAX: usize = 16;
 
-/// The right to answer 200 on `/leader`, with its end.
+/// A term of this candidate, with its leadership deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Hash)]
 pub struct Lead {
-    /// The term that the answers name.
+    /// The term that the responses of `/leader` name.
     pub term: Term,
     /// The instant from which this candidate must not act as leader.
     pub until: Until,
@@ -89,12 +89,12 @@ pub struct Lead {
 pub struct OwnerDrain {
     /// When the step-down began.
     pub began: Instant,
-    /// The end of the drain, or of the right if that is earlier.
+    /// When the owner's time ends, or the leadership deadline if that is earlier.
     pub until: Until,
 }
 
 impl OwnerDrain {
-    /// How much of it is left for an owner that has asked for `stop_within`.
+    /// How much time is left for an owner that has asked for `stop_within` to finish its work.
     #[must_use]
     pub fn left(&self, now: ClockReading, stop_within: Duration) -> Duration {
         self.until.at_most(self.began.after(stop_within)).remaining(now)
@@ -134,7 +134,7 @@ impl View {
         }
     }
 
-    /// Whether this candidate leads at `now`. Every request checks the clock, so the answer is right even if a timer
+    /// Whether this candidate leads at `now`. Every request checks the clock, so the result is correct even if a timer
     /// was late or the process was frozen.
     #[must_use]
     pub fn leads(&self, now: ClockReading) -> bool {
@@ -157,10 +157,10 @@ impl View {
         })
     }
 
-    /// Whether `/leader` gives the same answer for both views, apart from the time left.
+    /// Whether `/leader` gives the same response for both views, apart from the time left.
     #[must_use]
     pub fn has_same_answer(&self, other: &Self) -> bool {
-        // The pattern names every field, so that a new one must be put on one side.
+        // The pattern names every field, so that whoever adds a field must decide whether it changes the response.
         let Self {
             state,
             lead,
@@ -193,7 +193,8 @@ impl View {
             && lead.map(|lead| lead.term) == other.lead.map(|lead| lead.term)
     }
 
-    /// How long clients may rely on an answer given at `now`: `min(until − now, validity)`. Zero if it does not lead.
+    /// How long a 200 response that is given at `now` is valid: at most `validity`, and never beyond the leadership
+    /// deadline or the pod's grace period. Zero if this candidate does not lead.
     #[must_use]
     pub fn valid_for(&self, now: ClockReading, validity: Duration) -> Duration {
         let validity = self.ends_by.map_or(validity, |end| validity.min(end.since(now.boot)));
@@ -208,42 +209,42 @@ impl View {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub enum PublicState {
-    /// Not ready yet: the lock's store was not reached, or the identity is taken.
+    /// The candidate is not ready yet: the lock's store was not reached, or the identity is taken.
     Starting,
-    /// Does not lead: it waits for the lock, or only observes.
+    /// The candidate does not lead: it waits for the lock, or only observes.
     Standby,
-    /// The leader, as long as the view's `until` has not passed.
+    /// The candidate leads, as long as the leadership deadline in the view has not passed.
     Leading,
-    /// It held the lock, but `until` has passed. It is not known yet whether it still holds the lock. Not a leader.
+    /// The leadership deadline has passed, so the candidate does not lead. Whether it still holds the lock is unknown.
     Jeopardy,
-    /// It answers 503 already, but may still hold the lock.
+    /// The candidate steps down: `/leader` already responds with 503, but the lock may still be held.
     StandingDown,
-    /// It has released everything.
+    /// The candidate has released everything, and its process ends.
     Stopped,
 }
 
 /// The leader as this candidate knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct KnownLeader {
-    /// Its name, as the lock shows it.
+    /// The leader's identity, as the lock shows it.
     pub identity: Identity,
-    /// Its term, with the epoch of this sidecar.
+    /// The leader's term, with the epoch of this sidecar.
     pub term: Term,
 }
 
 /// The standby that releases the lock if the leader falls silent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DeputyView {
-    /// Its name.
+    /// The deputy's identity.
     pub identity: Identity,
-    /// It runs on the leader's machine, so it would be lost with it.
+    /// Whether the deputy runs on the leader's machine, so that a failure of the machine would take both.
     pub shares_machine: bool,
-    /// It does not reach the store, or its pod is deleted or a Job's. Only the leader knows of the pod.
+    /// Whether the deputy cannot reach the store, or (as only the leader knows) its pod is being deleted or is a Job's.
     pub is_unfit: bool,
 }
 
 impl DeputyView {
-    /// What the lock says about it.
+    /// The view of a deputy that the lock names. `leader` is the heartbeat port of the deputy's leader.
     #[must_use]
     pub fn named(deputy: &NamedDeputy, leader: &Peer) -> Self {
         Self {
@@ -254,22 +255,22 @@ impl DeputyView {
     }
 }
 
-/// What a leader's deputy is worth: the `state` label of `bellwether_deputy_state`.
+/// Whether the deputy could release the lock of a failed leader: the `state` label of `bellwether_deputy_state`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub enum DeputyState {
-    /// The lock names none.
+    /// The lock names no deputy.
     Missing,
-    /// It may not be able to release the lock.
+    /// The deputy may not be able to release the lock.
     Unfit,
-    /// It would be lost with the leader's machine.
+    /// The deputy runs on the leader's machine, and would fail together with it.
     SameMachine,
-    /// It would release the lock.
+    /// The deputy would release the lock if the leader went silent.
     Ready,
 }
 
 impl DeputyState {
-    /// The worst that applies.
+    /// The worst state that applies to this deputy.
     #[must_use]
     pub const fn of(deputy: Option<&DeputyView>) -> Self {
         match deputy {
@@ -281,32 +282,32 @@ impl DeputyState {
     }
 }
 
-/// Whether the store of the lock answers: etcd, or the API server of Kubernetes.
+/// Whether the store of the lock responds to this candidate's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
 pub enum StoreContact {
-    /// No answer yet since the start.
+    /// The store has not responded yet since this process started.
     Connecting,
-    /// The last attempts were answered.
+    /// The store has responded to the last requests.
     Connected,
-    /// There was no answer for longer than the attempt timeout.
+    /// The store has not responded for longer than the attempt timeout.
     Unreachable,
 }
 
-/// A candidate of the election, as of the last observation.
+/// A candidate of the election, as this sidecar last saw it in the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CandidateView {
-    /// Its identity.
+    /// The candidate's identity.
     pub identity: Identity,
-    /// The priority that counts for it now.
+    /// The priority that the candidate currently shows, which can be 0 in place of its `--priority`.
     pub priority: Priority,
-    /// What it says about its pod.
+    /// What the candidate says about its pod.
     pub readiness: Readiness,
-    /// It is a standby, and says that it has a worker.
+    /// Whether the candidate is a standby and says that it has a worker.
     pub has_worker: bool,
-    /// When its term began, by its own clock. So all candidates know the same time. `None` unless it holds the lock.
+    /// When the holder's term began, by the holder's clock, so that all sidecars show one time. `None` for a standby.
     pub leading_since: Option<WallTime>,
-    /// What it registered in etcd. `None` in other stores, or if another version wrote it.
+    /// The value of the candidate key in etcd. `None` in other stores, or if this version cannot read the value.
     pub record: Option<CandidateRecord>,
 }
 
@@ -324,7 +325,7 @@ impl CandidateView {
         }
     }
 
-    /// The candidates that a record names: its holder if that is wanted, and then the standbys.
+    /// The candidates that a record names: first its holder, if `with_holder` is set, and then the standbys.
     #[must_use]
     pub fn in_record(record: &SharedRecord, with_holder: bool) -> Vec<Self> {
         let leader = record.term().filter(|_| with_holder).map(|term| Self {
@@ -352,29 +353,29 @@ impl CandidateView {
 pub struct RecentTerm {
     /// The leader and its term.
     pub leader: KnownLeader,
-    /// When this sidecar first saw it.
+    /// When this sidecar first saw the term.
     pub seen_at: WallTime,
-    /// How it ended. `None` until this sidecar has seen and judged its end.
+    /// How the term ended. `None` until this sidecar has seen and judged its end.
     pub ended: Option<TermEnd>,
-    /// For how long nobody led after it. `None` until the next term begins, or if that is unknown.
+    /// For how long nobody led after the term. `None` until the next term begins, or if the time is unknown.
     pub leaderless: Option<Leaderless>,
 }
 
-/// A candidate's wait for a record that it may not claim yet. It changes with each renewal, so it is not in the [`View`].
+/// The wait for a record that may not be claimed yet. It changes with each renewal, so it is not in the [`View`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordWait {
     /// When this candidate first saw the last renewal.
     pub unchanged_since: Instant,
-    /// When it may claim, unless the record changes.
+    /// When this candidate may claim the lock, unless the record changes.
     pub ends: Instant,
-    /// A restart, a failover or a restore of the store may have lost later writes.
+    /// Whether a restart, a failover or a restore of the store may have lost later writes of the record.
     pub is_old: bool,
 }
 
-/// An endpoint's health, as the candidate judges it.
+/// The health of one etcd endpoint, as the candidate judges it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EndpointView {
-    /// The result of the last request to it.
+    /// The result of the last request to the endpoint.
     pub health: EndpointHealth,
     /// The server's version, when it has reported it.
     pub version: Option<String>,
@@ -383,19 +384,19 @@ pub struct EndpointView {
 /// The health of an endpoint, by the last request to it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum EndpointHealth {
-    /// It has neither answered nor failed yet.
+    /// The endpoint has neither responded nor failed yet.
     Unknown,
-    /// It answered.
+    /// The endpoint responded to the last request.
     Answering,
-    /// It failed.
+    /// The last request to the endpoint failed.
     Failing {
-        /// What failed.
+        /// The operation that failed.
         operation: Operation,
         /// The kind of failure.
         kind: CallErrorKind,
     },
-    /// It leads to another store and is not used.
+    /// The endpoint reaches another store than the election's, so it is not used.
     Refused,
-    /// The server there cannot hold a lock.
+    /// The server at the endpoint cannot hold a lock.
     Unsupported(Unsupported),
 }

@@ -1,5 +1,7 @@
-//! The candidate: this process in an election. It connects leadership and the heartbeat with a lock. Its only rule is
-//! the order in which they are called.
+//! The candidate: the state machine of this process in an election. It connects `Leadership`, which decides when to
+//! lead and when to step down, with the `Lock`, which acquires, renews and releases the leader lock in the store, and
+//! with the deputy's optional `Heartbeat`. This file decides only the order in which those parts are called. Start with
+//! `Candidate::handle_event`, and then read `turn`, which runs after every input.
 
 mod build_view;
 
@@ -21,15 +23,15 @@ use super::view::{PublicState, RecordWait, StoreContact, View};
 use crate::random::Random;
 use crate::time::{ClockReading, Instant};
 
-/// The state machine. Its inputs are [`handle_event`](Self::handle_event) and [`handle_timeout`](Self::handle_timeout).
-/// After each input, publish the [`view`](Self::view), then carry out all effects from
-/// [`poll_effect`](Self::poll_effect), then wait no longer than [`poll_timeout`](Self::poll_timeout).
+/// The state machine of one election. Its inputs are [`handle_event`](Self::handle_event) and
+/// [`handle_timeout`](Self::handle_timeout). After each input, publish the [`view`](Self::view), carry out all effects
+/// from [`poll_effect`](Self::poll_effect), and then wait no longer than [`poll_timeout`](Self::poll_timeout).
 #[derive(Clone, Debug)]
 pub struct Candidate {
     settings: Arc<Settings>,
     leadership: Leadership,
     lock: Lock,
-    /// Present with `--failover-time`.
+    /// The heartbeat between a leader and its deputy. It is present only with `--failover-time`.
     heartbeat: Option<Box<Heartbeat>>,
     view: View,
 }
@@ -82,11 +84,11 @@ impl Candidate {
             Event::Heartbeat(event) => self.handle_heartbeat(now, event),
             Event::Etcd(_) | Event::Finding(_) | Event::Record(_) => self.lock.handle_event(now, event),
         }
-        self.exchange(now);
+        self.sync_leadership_and_lock(now);
         self.turn(now);
     }
 
-    /// Does what is due by the clock.
+    /// Handles the passing of time: deadlines that have passed, and requests or retries that are due.
     pub fn handle_timeout(&mut self, now: ClockReading) {
         if !self.leadership.has_stopped() {
             self.note_input(now);
@@ -103,11 +105,11 @@ impl Candidate {
         let is_other_leader = self.view.leader.is_some() && self.view.lead.is_none();
         let leader_expiry = self.lock.leader_expires_at().filter(|_| is_other_leader);
         let heartbeat = self.heartbeat.as_ref().and_then(|heartbeat| heartbeat.deadline());
-        let deadlines = [self.leadership.deadline(), self.lock.deadline(), leader_expiry, heartbeat];
-        deadlines.into_iter().flatten().min()
+        let timers = [self.leadership.deadline(), self.lock.deadline(), leader_expiry, heartbeat];
+        timers.into_iter().flatten().min()
     }
 
-    /// The next thing to do, in order; `None` once everything has been handed out.
+    /// The next effect for the driver to carry out. `None` once all effects have been handed out.
     pub fn poll_effect(&mut self) -> Option<Effect> {
         self.lock.out().pop()
     }
@@ -118,13 +120,13 @@ impl Candidate {
         self.lock.poll_term_end_query(now.boot)
     }
 
-    /// The public state.
+    /// The snapshot of the election from which `/leader` and `/status` are computed.
     #[must_use]
     pub const fn view(&self) -> &View {
         &self.view
     }
 
-    /// `None` if the lock is free, is this candidate's own, or is in etcd.
+    /// The wait until a held record may be claimed. `None` if the lock is free, is this candidate's, or is in etcd.
     #[must_use]
     pub fn record_wait(&self) -> Option<RecordWait> {
         match &self.lock {
@@ -133,44 +135,44 @@ impl Candidate {
         }
     }
 
-    /// Whether nothing acts on a term of this candidate any more, and it can lead again only by a new claim.
+    /// Whether no client or work acts on a term of this candidate any more, and only a new claim could make it lead.
     #[must_use]
     pub fn is_idle(&self, now: ClockReading) -> bool {
         self.view.state == PublicState::Standby && self.standing(now).activity == Activity::StandingBy
     }
 
-    /// Whether a stop waits for the checked application to exit.
+    /// Whether this process is stopping, and waits for the application whose health it checks to exit.
     #[must_use]
     pub const fn awaits_application(&self) -> bool {
         self.leadership.awaits_application()
     }
 
-    /// Every input ends with a turn. A turn decides by the current state and not by the last event, so a lost event
-    /// causes a delay but never a wrong result. The order matters:
+    /// Runs the steps that follow every input. A turn decides by the current state and not by the last event, so a lost
+    /// event causes a delay but never a wrong result. The order matters:
     ///
-    /// 1. The right to lead expires first, because no later step may rely on a right that has ended.
+    /// 1. The leadership deadline is checked first, because no later step may rely on leadership that has ended.
     /// 2. The lock gives up what has timed out, before any decision depends on it.
-    /// 3. Leadership checks the clock, the application and the pod. If needed, it stands down or takes its next step.
-    /// 4. The heartbeat pings, dismisses or releases. Then the lock does what both want. If that ends the delay of a
-    ///    deputy's stop, the turn begins again.
-    /// 5. The work starts or is told to stop after the lock's requests, because it must never delay a renewal.
-    /// 6. The state for the next process is saved after everything that can change it. If it must be deleted, that
-    ///    happens before any request is sent.
-    /// 7. The label and the view show the state after this turn.
+    /// 3. Leadership checks the clock, the application and the pod, and begins or continues a step-down if needed.
+    /// 4. The heartbeat pings, dismisses a deputy or asks for a release. Then the lock sends the requests that
+    ///    leadership and the heartbeat need. If that lets a deputy begin its delayed stop, the turn begins again.
+    /// 5. The work (a command or hook) is started or stopped after the lock's requests, so that it never delays them.
+    /// 6. The state for the next process is saved after everything that can change it. If the saved state must be
+    ///    deleted, that happens before any request is sent.
+    /// 7. The pod's label and the view show the state after this turn.
     fn turn(&mut self, now: ClockReading) {
         self.expire_leadership(now);
         self.lock.expire(now);
-        self.exchange(now);
-        self.stop_if_due(now);
+        self.sync_leadership_and_lock(now);
+        self.begin_stop_if_due(now);
         self.leadership.advance(now, self.lock.out());
-        self.exchange(now);
+        self.sync_leadership_and_lock(now);
         self.lock.advance_release(now);
-        self.exchange(now);
+        self.sync_leadership_and_lock(now);
         if self.leadership.has_stopped() {
             self.save_state();
         } else {
             self.advance_heartbeat_and_lock(now);
-            if self.stop_if_due(now) {
+            if self.begin_stop_if_due(now) {
                 return self.turn(now);
             }
             self.leadership.advance_work(now, self.lock.out());
@@ -204,7 +206,8 @@ impl Candidate {
         }
     }
 
-    /// The lock may end the start, or find that the store is away or back. The heartbeat has no deadline for that.
+    /// Advancing the lock may end this candidate's start, or show that the store is unreachable or reachable again. The
+    /// heartbeat has no timer for such a change, so both are then advanced a second time.
     fn advance_heartbeat_and_lock(&mut self, now: ClockReading) {
         let state = |it: &Self| {
             it.heartbeat
@@ -215,7 +218,7 @@ impl Candidate {
             let before = state(self);
             self.advance_heartbeat(now);
             self.lock.advance(now);
-            self.exchange(now);
+            self.sync_leadership_and_lock(now);
             if state(self) == before || self.leadership.has_stopped() {
                 return;
             }
@@ -228,7 +231,7 @@ impl Candidate {
         let holder = self.lock.seen_holder();
         heartbeat.advance(now, standing, holder, self.lock.out());
         self.lock.note_callers(now, |standby| heartbeat.is_called_by(standby));
-        self.exchange(now);
+        self.sync_leadership_and_lock(now);
     }
 
     fn save_state(&mut self) {
@@ -238,7 +241,8 @@ impl Candidate {
         }
     }
 
-    /// With a deputy, a lock that is left behind stays for minutes. So the state is kept until the lock is known to be gone.
+    /// Keeps the last saved state, marked as only good for a release, until its lock is known to be gone. This applies
+    /// only with `--failover-time`, where the lease is long and a lock that is left behind stays for minutes.
     fn saved_state_for_release(&mut self) -> Option<SavedState> {
         self.heartbeat.as_ref()?;
         let last = self.lock.out().saved_state()?.clone();
@@ -247,34 +251,34 @@ impl Candidate {
 
     fn expire_leadership(&mut self, now: ClockReading) {
         self.leadership.expire_leadership(now, self.lock.out());
-        self.exchange(now);
+        self.sync_leadership_and_lock(now);
     }
 
     fn on_stop(&mut self, now: ClockReading) {
-        let Some(heartbeat) = &mut self.heartbeat else { return self.stop(now) };
+        let Some(heartbeat) = &mut self.heartbeat else { return self.begin_stop(now) };
         let longest = heartbeat.on_stop(now, &self.settings.timings);
-        if !self.stop_if_due(now) {
+        if !self.begin_stop_if_due(now) {
             self.lock.out().report(Notice::DeputyDelaysStop(longest));
         }
     }
 
-    /// A deputy may delay its stop. Returns whether the stop begins now.
-    fn stop_if_due(&mut self, now: ClockReading) -> bool {
+    /// Begins a requested stop once the heartbeat no longer delays it, as a deputy's may. Returns whether it began now.
+    fn begin_stop_if_due(&mut self, now: ClockReading) -> bool {
         let standing = self.standing(now);
         let Some(heartbeat) = self.heartbeat.as_mut().filter(|it| it.delays_stop()) else { return false };
         let is_due = heartbeat.take_due_stop(now, standing, &self.lock.seen_holder(), self.lock.out());
         if is_due {
-            self.stop(now);
+            self.begin_stop(now);
         }
         is_due
     }
 
-    fn stop(&mut self, now: ClockReading) {
+    fn begin_stop(&mut self, now: ClockReading) {
         self.leadership.on_stop(now, Reason::Stopped, self.lock.out());
     }
 
-    /// Passes the lock's updates to leadership, and leadership's desired state to the lock, until neither has anything new.
-    fn exchange(&mut self, now: ClockReading) {
+    /// Passes the lock's updates to leadership, and leadership's desired state to the lock, until neither changes.
+    fn sync_leadership_and_lock(&mut self, now: ClockReading) {
         loop {
             while let Some(update) = self.lock.poll_update() {
                 match (&mut self.heartbeat, &update) {

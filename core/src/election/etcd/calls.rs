@@ -13,9 +13,8 @@ use crate::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, Revision, StreamId,
 pub enum EtcdEffect {
     /// Send one request to this endpoint, once. Report its result with `EtcdEvent::Responded`, also if it fails.
     Request(Request),
-    /// Send one keep-alive on this stream. If the stream is not open yet, open it to `endpoint`. Report an answer with
-    /// `EtcdEvent::KeepAliveResponded`. Report the end of the stream, or a failure to open it, with
-    /// `EtcdEvent::StreamEnded`.
+    /// Send one keep-alive on this stream. If the stream is not open yet, open it to `endpoint`. Report a response with
+    /// `EtcdEvent::KeepAliveResponded`, and the stream's end or a failure to open it with `EtcdEvent::StreamEnded`.
     KeepAlive {
         /// The stream to send on. A stream serves one lease and one endpoint.
         stream: StreamId,
@@ -31,7 +30,7 @@ pub enum EtcdEffect {
     Redial(EndpointId),
     /// Watch one key, or all candidate keys, from a revision on. Report with `EtcdEvent::Watch…`.
     Watch {
-        /// The id for the reports.
+        /// The id that the events of this watch must repeat.
         watch: WatchId,
         /// The endpoint to use.
         endpoint: EndpointId,
@@ -53,130 +52,130 @@ pub struct Request {
     pub endpoint: EndpointId,
     /// The attempt timeout. The adapter waits for the response as [`crate::response_time`] says.
     pub timeout: Duration,
-    /// In a queue: the lease after which my key is named. The key keeps its name in a move.
+    /// In the queue layout: the lease after which this candidate's key is named, even after a move to a new lease.
     pub queued: Option<LeaseId>,
     /// What etcd is asked to do.
     pub call: Call,
 }
 
-/// The calls. Every read is linearizable. "My candidate key" is `<lock key>/candidates/<identity>`, and the
-/// announcement is `<lock key>/announced`. In a queue, my key is `<lock key>/<lease in hexadecimal>`, and "the lock
-/// key" is the oldest of these keys. `Observe`, `Claim` and `Confirm` also read the [`Blockers`](super::Blockers), in the
-/// same transaction.
+/// The calls to etcd. Every read is linearizable. The "own key" is this candidate's candidate key, `<lock
+/// key>/candidates/<identity>`, and the announcement is `<lock key>/announced`. In the queue layout, the own key is
+/// `<lock key>/<lease in hexadecimal>`, and "the lock key" is the oldest such key. `Observe`, `Claim` and `Confirm`
+/// also read the [`Blockers`](super::Blockers), in the same transaction.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum Call {
-    /// Read the maintenance status: which server answers, its version and its alarms.
+    /// Read the maintenance status: which server responds, its version and its alarms.
     Probe,
-    /// Grant a lease with this id. "lease already exists" is success: an earlier attempt was applied.
+    /// Grant a lease with this id. "lease already exists" counts as success, because an earlier attempt was applied.
     Grant {
-        /// The chosen id.
+        /// The lease id, which the candidate has chosen.
         lease: LeaseId,
-        /// Whole seconds.
+        /// The TTL to request, in whole seconds.
         ttl: Duration,
     },
-    /// Read in one transaction: the lock key, the `CANDIDATES_LISTED_MAX` oldest candidates, the number of all candidates,
-    /// and the candidates that `place` selects.
+    /// Read in one transaction: the lock key, the `CANDIDATES_LISTED_MAX` oldest candidate keys, the number of all
+    /// candidates, and the candidate keys that `place` selects.
     Observe {
-        /// Set by a candidate in line, to find out which candidate is ahead of it.
+        /// This candidate's place in the line, if it wants to find out which candidate is ahead of it.
         place: Option<Place>,
     },
-    /// `TXN IF create_revision(my candidate key)==0 THEN put(it, record, lease) ELSE get(it)`.
+    /// Join the line: create this candidate's candidate key with `record` and `lease` unless it exists, and read it.
     Register {
         /// The lease to attach the key to.
         lease: LeaseId,
         /// The candidate key's value.
         record: CandidateRecord,
     },
-    /// `TXN IF mod_revision(my candidate key)==replaces AND lease(it)==lease THEN put(it, record, lease)`. Both branches
-    /// return the key, if it exists. So a late call cannot undo a claim, or the nonce of a later process.
+    /// Write `record` to this candidate's candidate key, if that still has the `mod_revision` `replaces` and this
+    /// lease. So a late call cannot undo a claim, or the nonce of a later process. The key is returned in both cases.
     Amend {
-        /// The lease of the key.
+        /// The lease that the candidate key must have.
         lease: LeaseId,
-        /// The expected `mod_revision`.
+        /// The `mod_revision` that the candidate key must have.
         replaces: Revision,
-        /// The new value.
+        /// The candidate key's new value.
         record: CandidateRecord,
     },
-    /// The same for the key of the successor, so that it accepts the lock.
+    /// Invite a successor to accept the lock: write `record` to its candidate key, if that key is unchanged.
     Invite {
         /// The candidate whose key is written.
         to: Identity,
-        /// The lease of its key.
+        /// The lease that the successor's candidate key must have.
         lease: LeaseId,
-        /// The expected `mod_revision`.
+        /// The `mod_revision` that the candidate key must have.
         replaces: Revision,
-        /// The new value.
+        /// The candidate key's new value.
         record: CandidateRecord,
     },
-    /// Delete my candidate key if its `create_revision` is this one.
+    /// Leave the line: delete this candidate's candidate key, if it has this `create_revision`.
     Unregister {
         /// The expected `create_revision`.
         create_revision: Revision,
     },
-    /// `TXN IF create_revision(lock)==0 THEN put(lock, identity, lease), put(my candidate key, record, lease) ELSE
-    /// get(lock)`. The record contains the start of this term, for `bellwether status`.
+    /// Acquire the lock: `TXN IF create_revision(lock)==0 THEN put(lock, identity, lease), put(own key, record, lease)
+    /// ELSE get(lock)`. The record contains the start of this term, for `bellwether status`.
     Claim {
         /// The lease to attach the keys to.
         lease: LeaseId,
         /// The candidate key's new value.
         record: CandidateRecord,
-        /// More conditions, and the key `held`. `None` is the claim of Bellwether 0.3, for tests and controls.
+        /// Further conditions, and the `held` key to create. `None` is the claim of Bellwether 0.3, used only in tests.
         guard: Option<ClaimGuard>,
     },
-    /// `TXN IF` each of these keys has that version and the lease `from`, `THEN` attach them to `to`, with their values.
-    /// With the lock key goes the key `held`, if it has that lease. Both branches return the lock key and my
-    /// candidate key.
+    /// Attach `keys` to the lease `to` without changing their values, if each still has its expected `mod_revision` and
+    /// the lease `from`. The `held` key moves with the lock key if it has the lease `from`. The lock key and this
+    /// candidate's candidate key are returned in both cases.
     ///
-    /// In a queue the transaction also creates a second key, named after `to`, and deletes that of an earlier move.
-    /// Candidates of the other layout know a queue by such a key.
+    /// In the queue layout, the transaction also creates a second key, named after `to`, and deletes the second key of
+    /// an earlier move. Candidates of the other layout recognise a queue by such a key.
     Move {
         /// The lease that the keys have.
         from: LeaseId,
         /// The new lease.
         to: LeaseId,
-        /// Its TTL, for the key `held`.
+        /// The TTL of the new lease, which is written into the `held` key.
         ttl: Duration,
         /// The keys to move.
         keys: MovedKeys,
     },
-    /// `TXN IF create_revision(lock)==token AND lease(lock)==lease AND create_revision(held)==0 THEN put(held, ttl,
-    /// lease)`. If a condition does not hold, the call still succeeds.
+    /// Create a missing `held` key: `TXN IF create_revision(lock)==token AND lease(lock)==lease AND
+    /// create_revision(held)==0 THEN put(held, ttl, lease)`. If a condition does not hold, the call still succeeds.
     Hold {
         /// The lease of the lock key.
         lease: LeaseId,
-        /// The token of the term.
+        /// The fencing token of the term, which is the `create_revision` of the lock key.
         token: Revision,
-        /// The TTL of the lease.
+        /// The TTL of the lease, which is written into the `held` key.
         ttl: Duration,
     },
-    /// `TXN IF create_revision(lock)==token AND lease(lock)==lease AND lease(my candidate key)==lease THEN put(my
-    /// candidate key, record, lease)`. Both branches return the current lock key. If another process still holds this
-    /// lease, its next confirm shows that it was replaced.
+    /// Take over an earlier process's term: `TXN IF create_revision(lock)==token AND lease(lock)==lease AND lease(own
+    /// key)==lease THEN put(own key, record, lease)`. Both branches return the current lock key. If another process
+    /// still holds this lease, its next confirm shows that it was replaced.
     Resume {
         /// The lease that an earlier process left.
         lease: LeaseId,
-        /// The token of that process's term.
+        /// The fencing token of the earlier process's term.
         token: Revision,
         /// The candidate key's new value.
         record: CandidateRecord,
     },
-    /// `TXN IF create_revision(lock)==token AND mod_revision(lock)==version AND lease(lock)==lease THEN
-    /// put(announcement, identity and token, lease)`. If a condition does not hold, the call still succeeds: there is
-    /// nothing to announce.
+    /// Announce the term to the candidates that do not watch the lock key: `TXN IF create_revision(lock)==token AND
+    /// mod_revision(lock)==version AND lease(lock)==lease THEN put(announcement, identity and token, lease)`. If a
+    /// condition does not hold, the call still succeeds, because there is nothing to announce.
     Announce {
         /// The lease of the lock key.
         lease: LeaseId,
-        /// The token of the term.
+        /// The fencing token of the term, which is the `create_revision` of the lock key.
         token: Revision,
-        /// The `mod_revision` of the lock key: the token, unless the key was moved.
+        /// The `mod_revision` of the lock key. It equals the fencing token, unless the key was moved to a new lease.
         version: Revision,
     },
-    /// The same condition, `THEN put(announcement, identity, token and successor, lease), put(lock, identity, lease)`.
-    /// The second put changes only the revision of the lock key.
+    /// Name a successor in the announcement, if the lock key still has this `token`, `version` and `lease`. The
+    /// transaction also puts the lock key again with its old value, which changes only its `mod_revision`.
     NameSuccessor {
         /// The lease of the lock key.
         lease: LeaseId,
-        /// The token of the term.
+        /// The fencing token of the term, which is the `create_revision` of the lock key.
         token: Revision,
         /// The `mod_revision` of the lock key.
         version: Revision,
@@ -185,64 +184,65 @@ pub enum Call {
     },
     /// Read the announcement, to find out whether it names a successor.
     ReadSuccessor {
-        /// The token of the term that is ending.
+        /// The fencing token of the term that is ending.
         token: Revision,
     },
-    /// Read the key of one candidate, or the `CANDIDATES_FOUND_MAX` oldest.
+    /// Read one candidate key, or the `CANDIDATES_FOUND_MAX` oldest candidate keys.
     Find {
-        /// The candidate whose key is read. `None`: the oldest ones.
+        /// The candidate whose key is read. With `None`, the oldest candidate keys are read.
         only: Option<Identity>,
     },
-    /// `TXN IF create_revision(lock)==token AND lease(lock)==lease AND mod_revision(my candidate key)==replaces AND
-    /// lease(it)==lease THEN put(it, record, lease)`. Both branches return the lock key and my candidate key.
+    /// Name or dismiss a deputy: `TXN IF create_revision(lock)==token AND lease(lock)==lease AND mod_revision(own
+    /// key)==replaces AND lease(own key)==lease THEN put(own key, record, lease)`. Both branches return both keys.
     Appoint {
-        /// The lease of both keys.
+        /// The lease of the lock key and of the leader's candidate key.
         lease: LeaseId,
-        /// The token of the term.
+        /// The fencing token of the term, which is the `create_revision` of the lock key.
         token: Revision,
-        /// The expected `mod_revision`.
+        /// The `mod_revision` that the candidate key must have.
         replaces: Revision,
-        /// The new value, which names a deputy or none.
+        /// The candidate key's new value, which names a deputy or none.
         record: CandidateRecord,
     },
-    /// Read the key of the leader, for its heartbeat port and its deputy.
+    /// Read the leader's candidate key, which names its heartbeat port and its deputy.
     ReadLeader(Identity),
-    /// `TXN IF create_revision(lock)==token AND lease(lock)==lease AND mod_revision(the leader's key)==version AND
-    /// lease(it)==lease THEN delete(lock), delete(the leader's key)`. The key `held` goes with them if it has this lease.
-    /// If a condition does not hold, the call still succeeds. A full etcd refuses it.
+    /// As the deputy, release a silent leader's lock: delete the lock key and the leader's candidate key, if both have
+    /// `lease` and still match `token` and `version`. The `held` key is deleted with them if it has this lease. If a
+    /// condition does not hold, the call still succeeds. An etcd that has run out of space refuses the call.
     ReleaseFor {
         /// The silent leader.
         leader: Identity,
-        /// The lease of its keys.
+        /// The lease of the leader's keys.
         lease: LeaseId,
-        /// The token of its term.
+        /// The fencing token of the leader's term.
         token: Revision,
-        /// The `mod_revision` of its key, which names this deputy.
+        /// The `mod_revision` at which the leader's candidate key names this deputy.
         version: Revision,
     },
-    /// Put the reset mark, without a lease.
+    /// Put the reset mark, a key without a lease that tells all candidates that the store was wiped or restored.
     MarkReset {
         /// The epoch whose terms could repeat in this store.
         epoch: Epoch,
     },
-    /// Read the lock key and my candidate key in one transaction: the second half of a confirmed renewal.
+    /// Read the lock key and this candidate's candidate key in one transaction, to confirm a keep-alive.
     Confirm,
-    /// Delete the lock key if it has this `create_revision` and this lease. The revision alone is not enough: after a
-    /// wipe, the store can give the same revision to the key of another candidate. The key `held` goes with it if it
-    /// has this lease. Without the lock key, it must also have this `create_revision`. In a queue, the second key of a move is deleted with the first.
+    /// Release the lock: delete the lock key if it has this `create_revision` and this lease. The revision alone is not
+    /// enough, because a wiped store can give the same revision to another candidate's key. The `held` key is deleted
+    /// too if it has this lease, and, when the lock key does not match, also this `create_revision`. In the queue
+    /// layout, the second key of a move is deleted with the first.
     DeleteLock {
         /// The expected `create_revision`.
         create_revision: Revision,
-        /// The expected lease: my own.
+        /// The expected lease, which is this candidate's own.
         lease: LeaseId,
-        /// My candidate key is deleted together with the lock key. Never in a queue.
+        /// Whether this candidate's candidate key is deleted with the lock key. Never set in the queue layout.
         leaves_line: bool,
     },
-    /// Delete the key `held` of another candidate, if it still has this `create_revision` and this lease.
+    /// Delete the `held` key of another candidate, if it still has this `create_revision` and this lease.
     DeleteHeld(HeldKey),
     /// Revoke the lease, which deletes every key attached to it. This also succeeds if the lease does not exist.
     Revoke {
-        /// A lease of this process, or of an earlier one of this candidate.
+        /// A lease of this process, or of an earlier process of this candidate.
         lease: LeaseId,
     },
 }
@@ -278,8 +278,8 @@ impl Call {
         }
     }
 
-    /// The own lease, if this call attaches a key to it. For such a call, "lease not found" means that this lease
-    /// no longer exists. For any other call, it is an ordinary failure.
+    /// This candidate's lease, if the call attaches a key to it. For such a call, "lease not found" means that this
+    /// lease no longer exists. For any other call, that error is an ordinary failure.
     #[must_use]
     pub const fn attached_lease(&self) -> Option<LeaseId> {
         match self {
@@ -367,54 +367,54 @@ pub enum Operation {
     Watch,
 }
 
-/// What protects a leader whose lock key somebody deletes. The claim also requires that the key `held` is missing, and
-/// that my candidate key exists with its lease. It creates `held` with that lease.
+/// The part of a claim that protects a leader whose lock key somebody has deleted. The claim then also requires that
+/// the `held` key is missing and that the claimant's candidate key exists on its lease, and it creates the `held` key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ClaimGuard {
-    /// The `create_revision` of my candidate key.
+    /// The `create_revision` that the claimant's candidate key must have.
     pub place: Revision,
-    /// The TTL of the lease, for the key `held`.
+    /// The TTL of the lease, which is written into the `held` key.
     pub ttl: Duration,
 }
 
-/// The keys that a move attaches to a new lease. There is at least one.
+/// The keys that [`Call::Move`] attaches to a new lease. At least one of them is present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MovedKeys {
-    /// The `create_revision` and the `mod_revision` of the lock key. `None` for a standby, and in a queue.
+    /// The `create_revision` and the `mod_revision` of the lock key. `None` for a standby, and in the queue layout.
     pub lock: Option<(Revision, Revision)>,
-    /// The `mod_revision` of my candidate key.
+    /// The `mod_revision` of this candidate's candidate key.
     pub candidate: Option<Revision>,
 }
 
-/// A place in the line, and which other candidates to read to find out who claims directly before it.
+/// A candidate's place in the line, and which other candidate keys to read to find out who claims directly before it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Place {
-    /// The `create_revision` of my candidate key. The [`FRONT_SIZE`](super::FRONT_SIZE) candidates that registered
-    /// directly before it are read (`max_create_revision = at − 1`, newest first).
+    /// The `create_revision` of this candidate's candidate key. The [`FRONT_SIZE`](super::FRONT_SIZE) candidates that
+    /// registered directly before it are read (`max_create_revision = at − 1`, newest first).
     pub at: Revision,
-    /// Whether to read the newest of all candidates too.
+    /// Whether the newest of all candidate keys is read as well.
     pub last: bool,
-    /// Candidate keys, each with a `create_revision`. If there are any, and all exist, no candidates are read.
+    /// Candidate keys with their `create_revision`. If the list is not empty and all still exist, no candidate is read.
     pub unless: Vec<(Identity, Revision)>,
 }
 
-/// How many candidates an observation lists: enough for a person to read, and an answer of constant size however many
-/// candidates there are.
+/// How many candidates [`Call::Observe`] lists. That is enough for a person to read, and it limits the size of the
+/// response however many candidates there are.
 pub const CANDIDATES_LISTED_MAX: usize = 32;
 
-/// Among how many candidates a leader looks for a successor. Their keys fit into gRPC's limit of 4 MiB for one answer.
+/// Among how many candidates a leader looks for a successor. Their keys fit into gRPC's limit of 4 MiB per response.
 pub const CANDIDATES_FOUND_MAX: usize = 4000;
 
-/// What a watch is on.
+/// The key or keys that a watch observes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum WatchTarget {
     /// The lock key.
     Lock,
-    /// The key `held`. Only its deletion is reported.
+    /// The `held` key. Only its deletion is reported.
     Held,
     /// The announcement. Only writes are reported. Its deletion shows nothing that the lock key does not show.
     Announcement,
-    /// The key of the candidate with this identity.
+    /// The candidate key of the candidate with this identity.
     Candidate(Identity),
     /// All candidate keys. Only writes are reported, not deletions.
     Line,

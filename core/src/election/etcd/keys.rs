@@ -10,41 +10,41 @@ use crate::time::WallTime;
 /// The lock key as etcd shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockKey {
-    /// The value: the identity of the holder and nothing else.
+    /// The key's value, which is the identity of the holder and nothing else.
     pub holder: Identity,
-    /// The lease it is attached to; `None` when it never expires.
+    /// The lease to which the key is attached. `None` if the key never expires.
     pub lease: Option<LeaseId>,
-    /// The token of the term.
+    /// The revision that created the key, which is the fencing token of the term.
     pub create_revision: Revision,
     /// Equal to `create_revision`, unless the key was written again.
     pub mod_revision: Revision,
 }
 
-/// The key `<lock key>/held` as etcd shows it. It stays when somebody deletes the lock key.
+/// The key `<lock key>/held` as etcd shows it. It keeps other candidates out when somebody deletes the lock key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct HeldKey {
-    /// The lease it is attached to.
+    /// The lease to which the key is attached.
     pub lease: Option<LeaseId>,
-    /// The token of the term, or later if its leader had to write the key again.
+    /// The fencing token of the term, or a later revision if the leader had to create the key again.
     pub create_revision: Revision,
-    /// The value: for how long after a renewal the leader of that term may act.
+    /// The key's value: for how long after a renewal the leader that wrote the key may act.
     pub ttl: Duration,
 }
 
-/// A candidate key as etcd shows it.
+/// A candidate key as etcd shows it. This key registers a candidate, and gives it a place in the line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CandidateKey {
-    /// The last part of the key.
+    /// The last part of the key's name: the candidate's identity, or its lease id in the queue layout.
     pub identity: Identity,
-    /// In a queue, where keys are named after leases: the owner's name, from the value.
+    /// In the queue layout, where keys are named after leases: the candidate's identity, from the key's value.
     pub name: Option<Identity>,
-    /// The lease it is attached to.
+    /// The lease to which the key is attached.
     pub lease: Option<LeaseId>,
-    /// The place in the line: the candidate with the lowest one claims first, unless its record changes the order.
+    /// The place in the line. The candidate with the lowest revision claims first, unless a `record` changes the order.
     pub create_revision: Revision,
     /// Equal to `create_revision`, unless the key was written again.
     pub mod_revision: Revision,
-    /// The value; `None` when it cannot be read (another version wrote it).
+    /// The key's value. `None` if it cannot be parsed, for example because another version wrote it.
     pub record: Option<CandidateRecord>,
 }
 
@@ -55,8 +55,8 @@ impl CandidateKey {
         self.name.as_ref().unwrap_or(&self.identity)
     }
 
-    /// Whether this is the key of the lock's holder. The lease must match too, because another program may use the
-    /// same name. In a queue, the lock key and the candidate key are one key.
+    /// Whether this is the key of the lock's holder. The lease must match as well as the name, because another program
+    /// may use the same name. In the queue layout, the lock key and the holder's candidate key are one key.
     #[must_use]
     pub fn is_of(&self, lock: &LockKey) -> bool {
         lock.create_revision == self.create_revision || lock.holder == self.identity && lock.lease == self.lease
@@ -119,32 +119,32 @@ impl CandidateKey {
 /// What a candidate key holds, as JSON with `"version": 1`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CandidateRecord {
-    /// `--epoch` of that candidate.
+    /// The candidate's `--epoch`.
     pub epoch: Epoch,
-    /// When it registered.
+    /// When the candidate registered.
     pub registered_at: WallTime,
-    /// When it claimed the lock, or resumed an earlier process's term, if it holds the lock.
+    /// When the candidate acquired the lock or resumed an earlier process's term. `None` for a standby.
     pub leading_since: Option<WallTime>,
     /// The process that wrote the record. Older versions of Bellwether write none.
     pub nonce: Option<Nonce>,
-    /// `--pod-revision` of that candidate, if it knows it.
+    /// The candidate's `--pod-revision`, if it is known.
     pub pod_revision: Option<PodRevision>,
-    /// `--priority` of that candidate; 0 during its cool-down.
+    /// The candidate's `--priority`. It is 0 during a cool-down, and for a while after the candidate's command failed.
     pub priority: Priority,
-    /// What it says about its pod.
+    /// What the candidate says about its pod.
     pub readiness: Readiness,
-    /// It is a standby, has a worker, and can take over from a leader that has none.
+    /// Whether the candidate is a standby that has a worker, and so can take over from a leader that has none.
     pub has_worker: bool,
-    /// Its `--keepalive-interval`, if that is longer than the default. The election does not read it.
+    /// The candidate's `--keepalive-interval`, if that is longer than the default. The election does not read it.
     pub keepalive_interval: Option<Duration>,
-    /// The address of its leader port.
+    /// The address of the candidate's leader port.
     pub address: Option<Address>,
-    /// Its heartbeat port, if it holds the lock and wants a deputy.
+    /// The candidate's heartbeat port, if the candidate holds the lock and wants a deputy.
     pub peer: Option<Peer>,
-    /// The standby that may release the lock while the key has this version.
+    /// The standby that may release the lock, as long as this candidate key is not written again.
     pub deputy: Option<NamedDeputy>,
-    /// Whether a leader waits for it to accept the lock. Only that leader sets this, and only the candidate clears it.
-    /// `None`: the candidate is of an older version, which cannot accept.
+    /// Whether a leader waits for the candidate to accept the lock. Only that leader sets this, and only the candidate
+    /// clears it. `None` if the candidate runs an older version, which cannot accept.
     pub invited: Option<bool>,
 }
 
@@ -177,6 +177,6 @@ pub struct Blockers {
     pub other_layout: bool,
     /// The epoch in the reset mark: a candidate of this epoch has found that the store was wiped or restored.
     pub reset_in: Option<Epoch>,
-    /// The key `held`, which forbids a claim.
+    /// The `held` key, which forbids a claim while it exists.
     pub held: Option<HeldKey>,
 }

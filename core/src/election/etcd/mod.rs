@@ -1,4 +1,4 @@
-//! What a candidate and the adapter for etcd say to each other: calls, replies and the keys in them.
+//! The messages between a candidate and the adapter for etcd: calls, their responses, and the keys in them.
 
 mod calls;
 mod errors;

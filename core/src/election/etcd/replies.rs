@@ -1,4 +1,4 @@
-//! The events and answers of etcd.
+//! The responses and other events that the adapter for etcd reports to a candidate.
 
 use std::time::Duration;
 
@@ -13,21 +13,21 @@ pub enum EtcdEvent {
     Responded {
         /// The id that the request had.
         id: OpId,
-        /// The answer, or the error.
+        /// The response, or the error.
         result: Result<Response, CallError>,
     },
-    /// A keep-alive was answered. Answers have no request id, so the core matches them by their stream.
+    /// etcd has responded to a keep-alive. Such responses have no request id, so the core matches them by their stream.
     KeepAliveResponded {
-        /// The stream it came on.
+        /// The stream on which the response arrived.
         stream: StreamId,
-        /// The header. etcd fills it before it renews the lease, so its raft term is the one before the renewal.
+        /// The header. etcd fills it before it renews the lease, so it has the raft term from before the renewal.
         header: Header,
-        /// The TTL in the answer, in seconds. 0 or less means that the lease does not exist.
+        /// The TTL in the response, in seconds. 0 or less means that the lease does not exist.
         ttl_seconds: i64,
     },
     /// A keep-alive stream ended, or could not be opened.
     StreamEnded {
-        /// The id that its keep-alives had.
+        /// The id from `EtcdEffect::KeepAlive`.
         stream: StreamId,
         /// What ended the stream.
         error: CallError,
@@ -39,11 +39,11 @@ pub enum EtcdEvent {
         /// The header of the acknowledgement.
         header: Header,
     },
-    /// The watched key changed. One event per change, in order of revision.
+    /// A watched key has changed. There is one event per change, in the order of the revisions.
     WatchChanged {
         /// The id from `EtcdEffect::Watch`.
         watch: WatchId,
-        /// The header of the response that carried it.
+        /// The header of the watch response that reported the change.
         header: Header,
         /// What was put or deleted, and at which revision.
         change: WatchedChange,
@@ -55,9 +55,9 @@ pub enum EtcdEvent {
         /// What ended the watch.
         error: CallError,
     },
-    /// The certificates or the password have changed: replace the streams and watches.
+    /// The certificates or the password have changed, so the candidate must replace its streams and watches.
     CredentialsRenewed,
-    /// A connection to this endpoint was made. Reported before any event that arrives over it.
+    /// A connection to this endpoint was made. This is reported before any event that arrives over the connection.
     Connected(EndpointId),
 }
 
@@ -82,11 +82,11 @@ impl EtcdEvent {
 /// The header of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// Which cluster answered.
+    /// The cluster that responded.
     pub cluster: ClusterId,
-    /// Which member answered.
+    /// The member that responded.
     pub member: MemberId,
-    /// The store's revision when it answered.
+    /// The store's revision at the time of the response.
     pub revision: Revision,
     /// The raft term of the last entry the member had applied.
     pub raft_term: RaftTerm,
@@ -95,13 +95,13 @@ pub struct Header {
 /// A response of etcd.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Response {
-    /// Who answered, and at which revision.
+    /// Which member responded, and at which revision.
     pub header: Header,
-    /// Its content, with one variant per [`Call`](super::Call).
+    /// The part of the response that depends on the [`Call`](super::Call).
     pub body: Body,
 }
 
-/// etcd's alarms, raised until an operator disarms them.
+/// etcd's alarms, which stay raised until an operator disarms them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Alarms {
     /// NOSPACE: the quota is used up. Leases live on, but nothing can be written.
@@ -113,7 +113,7 @@ pub struct Alarms {
 /// The part of a response that depends on the call.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
-    /// To `Probe`.
+    /// The response to `Probe`.
     Probed {
         /// The server's version in its own format, such as `3.5.32`. `None` if the server does not report it to this
         /// user.
@@ -121,12 +121,12 @@ pub enum Body {
         /// The raised alarms, as far as the server reports them.
         alarms: Alarms,
     },
-    /// To `Grant`: the TTL that etcd granted, also if an earlier attempt granted the lease.
+    /// The response to `Grant`, even if an earlier attempt granted the lease.
     Granted {
-        /// Whole seconds.
+        /// The TTL that etcd granted, in whole seconds.
         ttl: Duration,
     },
-    /// To `Observe`.
+    /// The response to `Observe`.
     Observed {
         /// The lock key, if it exists.
         lock: Option<LockKey>,
@@ -134,78 +134,78 @@ pub enum Body {
         candidates: Vec<CandidateKey>,
         /// How many candidates there are in all.
         candidates_total: u64,
-        /// The candidates that `Observe` asked for with `place`: those that registered directly before that
-        /// place, newest first, then the newest of all, if it was requested.
+        /// The candidate keys that `Observe` asked for with `place`: those that registered directly before that place,
+        /// newest first, and then the newest of all, if it was requested.
         around: Vec<CandidateKey>,
-        /// What forbids leading.
+        /// The other keys that can forbid this candidate to lead.
         blockers: Blockers,
     },
-    /// To `Observe`, if the keys of [`Place::unless`](super::Place::unless) exist.
+    /// The response to `Observe` if all keys of [`Place::unless`](super::Place::unless) still exist.
     PlaceKept {
         /// The lock key, if it exists.
         lock: Option<LockKey>,
-        /// What forbids leading.
+        /// The other keys that can forbid this candidate to lead.
         blockers: Blockers,
     },
-    /// To `Register`: my candidate key as it is now. It may have the lease of another process.
+    /// The response to `Register`: this candidate's candidate key as it is now. It may have another process's lease.
     Registered(CandidateKey),
-    /// To `Amend` and `Invite`: the candidate key as it is now, if it exists.
+    /// The response to `Amend` and `Invite`: the candidate key as it is now, if it exists.
     Amended(Option<CandidateKey>),
-    /// To `Claim`: the lock key as it is now, of any holder. `won` is false if the transaction took its ELSE branch,
-    /// also if the key has my own lease. Without the lock key and `held`, the reason is my candidate key.
+    /// The response to `Claim`. If the claim failed although neither the lock key nor the `held` key exists, then this
+    /// candidate's candidate key did not match the claim's guard.
     Claimed {
-        /// Whether this transaction created the key.
+        /// Whether this transaction created the lock key. False if an earlier claim did, even with the same lease.
         won: bool,
-        /// The lock key after the transaction.
+        /// The lock key after the transaction, whoever holds it.
         lock: Option<LockKey>,
-        /// What forbids leading.
+        /// The other keys that can forbid this candidate to lead.
         blockers: Blockers,
     },
-    /// To `Move`: the keys as they are now. Their leases show whether they were moved.
+    /// The response to `Move`: the keys as they are now. Their leases show whether they were moved.
     Moved {
         /// The lock key, if it exists.
         lock: Option<LockKey>,
-        /// My candidate key, if it exists.
+        /// This candidate's candidate key, if it exists.
         candidate: Option<CandidateKey>,
     },
-    /// To `Appoint`: the keys as they are now.
+    /// The response to `Appoint`: the keys as they are now.
     Appointed {
         /// The lock key, if it exists.
         lock: Option<LockKey>,
-        /// My candidate key, if it exists.
+        /// This candidate's candidate key, if it exists.
         candidate: Option<CandidateKey>,
     },
-    /// To `Hold`.
+    /// The response to `Hold`.
     Holding {
-        /// Whether etcd lets this user write the key `held`.
+        /// Whether etcd lets this user write the `held` key.
         is_permitted: bool,
     },
-    /// To `Resume`.
+    /// The response to `Resume`.
     Resumed {
-        /// My candidate key, if the transaction wrote it; `None` if a condition did not hold.
+        /// This candidate's candidate key, if the transaction wrote it. `None` if a condition did not hold.
         candidate: Option<CandidateKey>,
         /// The lock key as it is now.
         lock: Option<LockKey>,
     },
-    /// To `Announce` and `NameSuccessor`.
+    /// The response to `Announce` and `NameSuccessor`.
     Announced,
-    /// To `ReadSuccessor`: the successor that the announcement names for that term.
+    /// The response to `ReadSuccessor`: the successor that the announcement names for the requested term.
     Successor(Option<Identity>),
-    /// To `Find` and `ReadLeader`: the keys, oldest first.
+    /// The response to `Find` and `ReadLeader`: the candidate keys, oldest first.
     Found(Vec<CandidateKey>),
-    /// To `MarkReset`.
+    /// The response to `MarkReset`.
     Marked,
-    /// To `Confirm`.
+    /// The response to `Confirm`.
     Confirmed {
         /// The lock key, if it exists.
         lock: Option<LockKey>,
-        /// My candidate key, if it exists.
+        /// This candidate's candidate key, if it exists.
         candidate: Option<CandidateKey>,
-        /// What forbids leading.
+        /// The other keys that can forbid this candidate to lead.
         blockers: Blockers,
     },
-    /// To `DeleteLock`, `DeleteHeld`, `Unregister` and `Revoke`: the key or the lease does not exist any more. To
-    /// `ReleaseFor`: the term or that version of its leader's key does not.
+    /// The response to `DeleteLock`, `DeleteHeld`, `Unregister` and `Revoke`: the key or the lease no longer exists. As
+    /// the response to `ReleaseFor`, it means that the term has ended or the leader's candidate key has changed.
     Gone,
 }
 
@@ -223,7 +223,7 @@ pub enum WatchedChange {
 }
 
 impl WatchedChange {
-    /// The revision of the change.
+    /// The revision of the change. For a candidate key, this is its `create_revision`, even if it was written again.
     #[must_use]
     pub const fn revision(&self) -> Revision {
         match self {

@@ -5,7 +5,7 @@
 /// etcd notifies of a failover costs some tens of microseconds of etcd's time.
 pub const FRONT_SIZE: usize = 8;
 
-/// A lock that consists of keys in etcd.
+/// The settings of a lock that consists of keys in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EtcdKeys {
     /// The number of endpoints, at least 1.
@@ -20,7 +20,7 @@ pub struct EtcdKeys {
 /// Which keys an election in etcd has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// One key is the lock. Below it, each candidate has its own key. These keys decide which candidate claims next.
+    /// One key is the lock. Below it, each candidate has a candidate key. The candidate keys decide who claims next.
     Key,
     /// Each candidate has a key below a prefix, named after its lease. The oldest of these keys is the lock. Go's
     /// `concurrency` package, etcd's `v3election` and `v3lock` services, and `etcdctl elect` and `lock` use the same

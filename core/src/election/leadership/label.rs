@@ -1,4 +1,6 @@
-//! Publishes the role of this candidate in the cluster, for clients that route by it.
+//! Decides which role the pod's label shows, so that a Service can route to the leader. This file only emits
+//! `Effect::SetLabel`, and `src/pod/` patches the pod. A step-down waits briefly for the leader's label to be removed
+//! before it releases the lock. Start with `update_label`, which runs in every turn of the candidate.
 
 use std::time::Duration;
 
@@ -11,22 +13,21 @@ use crate::ids::{Identity, OpId};
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
 
-/// The longest time that a release waits until the cluster no longer shows the leader's role. The API server may be
-/// unreachable, and the next leader removes the old role as well.
+/// The longest time that a release waits for the pod to lose the leader's label. The wait is short because the API
+/// server may be unreachable, and because the next leader also removes the old label.
 const LABEL_REMOVAL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The role that was published last.
+/// The role that was last requested for the pod's label.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PodLabel {
     role: Option<Role>,
-    /// The publication that replaces the leader's role, and until when a release may wait for it.
+    /// The id of the unconfirmed update that removes the leader's label, and until when a release may wait for it.
     removal: Option<(OpId, Instant)>,
 }
 
 impl Leadership {
-    /// Publishes the role if it has changed. The order is: first answer 503, then change the label, and release the
-    /// lock last. For that, the view of this turn is published before its effects are carried out, and the lock is
-    /// released in a later turn.
+    /// Requests a new label if the role has changed. In a step-down, `/leader` responds with 503 before the label
+    /// changes, because the view is published before the effects are carried out. The lock is released in a later turn.
     /// `last_leader` is the last leader that this candidate has seen.
     pub(in crate::election) fn update_label(
         &mut self,
@@ -35,15 +36,15 @@ impl Leadership {
         out: &mut Outbox,
     ) {
         let role = self.role(last_leader);
-        if !self.settings.labels_pod || self.label.role.as_ref().is_some_and(|shown| shown.looks_like(&role)) {
+        if !self.settings.labels_pod || self.label.role.as_ref().is_some_and(|shown| shown.has_same_label(&role)) {
             return;
         }
-        let led = matches!(self.label.role, Some(Role::Leader { .. }));
+        let had_leader_label = matches!(self.label.role, Some(Role::Leader { .. }));
         let id = out.next_op();
         self.label.removal = match role {
             Role::Leader { .. } => None,
-            Role::Unknown | Role::Follower if led => Some((id, now.boot.after(LABEL_REMOVAL_TIMEOUT))),
-            // If the publication that replaces the leader's role is not visible yet, this one replaces it too.
+            Role::Unknown | Role::Follower if had_leader_label => Some((id, now.boot.after(LABEL_REMOVAL_TIMEOUT))),
+            // If the removal of the leader's label is not confirmed yet, the release now waits for this update instead.
             Role::Unknown | Role::Follower => self.label.removal.map(|(_, deadline)| (id, deadline)),
         };
         self.label.role = Some(role.clone());
@@ -67,14 +68,14 @@ impl Leadership {
         }
     }
 
-    /// Until when a release may wait for the leader's role to be replaced. `None` if there is nothing to wait for.
+    /// Until when a release may wait for the leader's label to be removed. `None` if there is nothing to wait for.
     pub(super) fn label_removal_deadline(&self) -> Option<Instant> {
         let deadline = self.label.removal.map(|(_, deadline)| deadline);
         deadline.filter(|_| !Protection::NoLabelWait.is_off())
     }
 
-    pub(in crate::election) fn on_label_set(&mut self, seen: OpId) {
-        if self.label.removal.is_none_or(|(id, _)| id != seen) {
+    pub(in crate::election) fn on_label_set(&mut self, confirmed: OpId) {
+        if self.label.removal.is_none_or(|(id, _)| id != confirmed) {
             return;
         }
         self.label.removal = None;

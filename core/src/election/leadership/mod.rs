@@ -1,5 +1,7 @@
-//! Leadership, independent of the kind of lock: the states of a candidate, the steps of standing down, and the work,
-//! label and health checks that depend on them.
+//! Decides when this candidate leads and when it steps down, whatever the store is. `Leadership` tells the lock what to
+//! do (`desired_state`), learns from it that the lock was acquired, renewed or lost (`on_update`), and ends leadership
+//! when the deadline passes (`expire_leadership`). Its `lead` is what makes `/leader` respond with 200. Start with
+//! `on_update`. The states are in `state.rs`, the step-down in `step_down.rs`, and the pod's label in `label.rs`.
 
 mod application;
 mod command;
@@ -45,34 +47,32 @@ use state::{CandidateState, Goal, StandingDown, StepDownPhase};
 use work::WorkState;
 use worker::WorkerWatch;
 
-/// The state of this process as a candidate or leader.
 #[derive(Clone, Debug)]
 pub(super) struct Leadership {
     settings: Arc<Settings>,
     state: CandidateState,
-    /// Always present while it leads. In any other state it may be outdated.
+    /// The limits on leadership that the lock last reported. A leader always has them. Otherwise they may be outdated.
     deadlines: Option<LeaderDeadlines>,
     jeopardy_episodes: u64,
-    /// When the right to lead ended, at the start of the last jeopardy.
+    /// When leadership ended at the start of the last jeopardy.
     jeopardy_since: Instant,
     /// Present after a resignation, or after another program removed this leader's lock.
     cool_down: Option<CoolDown>,
-    /// Until when, at the latest, clients may rely on answers that it gave as leader. `None` when that is over.
+    /// The latest instant until which a 200 response of this candidate can be valid. `None` once that has passed.
     responses_valid_until: Option<Instant>,
-    /// The same for the answers of an earlier process, if this process resumes its term.
+    /// Until when the 200 responses of an earlier process can be valid, if this process tries to resume its term.
     inherited_responses_until: Option<Instant>,
-    /// Present during the drain of a planned stop.
+    /// When the drain began: the part of a planned stop in which the command or an owner finishes its work.
     drain_began: Option<Instant>,
-    /// Most applications name no owner, and their leaders need no drain.
+    /// Whether a request to `/leader` has ever named an owner. Most applications name none, and need no drain for one.
     has_owners: bool,
     application: AppStatus,
-    /// Why the application is not healthy, in words for people.
     application_cause: Option<Arc<str>>,
     service: Service,
-    /// Present if the pod is a Job's.
+    /// Present if the pod belongs to a Kubernetes Job.
     job_pod: Option<JobPod>,
     deletion: Deletion,
-    /// When the grace period of its pod ends.
+    /// When the pod's grace period ends, if the pod is being deleted.
     ends_by: Option<Instant>,
     lock_check: LockCheck,
     work: WorkState,
@@ -81,10 +81,10 @@ pub(super) struct Leadership {
     hook: HookFailures,
     label: PodLabel,
     handover: Handover,
-    /// The check of a successor takes longer if the store is slow.
+    /// How fast the store responds. A slow store gets more time for the check of a successor.
     response_time: ResponseTime,
     handover_answer: Option<HandoverAnswer>,
-    /// Present with `--prefer-after`.
+    /// Decides when to hand over to a standby with a higher priority. Present only with `--prefer-after`.
     preference: Option<Preference>,
 }
 
@@ -127,7 +127,6 @@ impl Leadership {
         }
     }
 
-    /// What leadership wants from the lock now.
     pub(super) fn desired_state(&self) -> DesiredState {
         let task = match &self.state {
             CandidateState::Starting | CandidateState::Standby => self.follower_task(),
@@ -140,7 +139,8 @@ impl Leadership {
             },
             CandidateState::Stopped => LockTask::Release { leave: true },
         };
-        // A release comes after the end of the answers that were really given, which can be before their latest end.
+        // A release begins only after the 200 responses that were really given have expired. That can be earlier than
+        // `responses_valid_until`, which is only an upper bound.
         let responses_are_valid = self.may_have_valid_responses() && !matches!(task, LockTask::Release { .. });
         let is_of_job = self.is_of_job();
         let seeks_successor =
@@ -168,8 +168,8 @@ impl Leadership {
         self.responses_valid_until.is_some() || self.inherited_responses_until.is_some()
     }
 
-    /// What the heartbeat must know. A hook for standing down is not limited by a promise, so the pings go on until
-    /// all work has ended.
+    /// What the heartbeat must know about this candidate. The deputy's promise does not limit how long a step-down hook
+    /// runs, so the activity keeps the pings going until all work has ended.
     pub(super) fn standing(
         &self,
         now: ClockReading,
@@ -183,7 +183,7 @@ impl Leadership {
             CandidateState::Leading { .. } => Activity::Leading,
             CandidateState::Starting => Activity::StandingBy,
             CandidateState::Stopped => Activity::Absent,
-            // It stays bound, because it may release an old record only while the promise lasts.
+            // The leader keeps its deputy, because it may release an old record only while the deputy's promise lasts.
             CandidateState::StandingDown(StandingDown { phase: StepDownPhase::Releasing, .. }) => Activity::Expired,
             CandidateState::StandingDown(_) if has_lease && self.state.term().is_some() => Activity::Draining,
             _ if now.boot < relied_until || self.work.is_running() => Activity::Holding,
@@ -196,12 +196,11 @@ impl Leadership {
         Standing { activity, relied_until, reaches_store, last_round_trip, can_name, ends_soon, ends_by: self.ends_by }
     }
 
-    /// Handles an update from the lock.
     pub(super) fn on_update(&mut self, now: ClockReading, update: LockUpdate, out: &mut Outbox) {
         match update {
             LockUpdate::Ready(reason) => self.transition(reason, out, CandidateState::finish_starting),
             LockUpdate::Resuming { validity } => {
-                // With a validity of zero there are no such answers, so there must be no deadline either.
+                // With a validity of zero, no earlier 200 response is still valid, so no timer must be set.
                 self.inherited_responses_until = Some(now.boot.after(validity)).filter(|until| now.boot < *until);
                 self.responses_valid_until = self.inherited_responses_until;
             }
@@ -212,14 +211,14 @@ impl Leadership {
                 self.transition(reason, out, |state| state.lead(term));
             }
             LockUpdate::DeadlinesChanged(deadlines) => {
-                // With a new promise, or with none needed, the last renewal is enough.
+                // If only the deputy's promise had ended, a new promise or a dismissal is enough to end jeopardy.
                 if self.deadlines.replace(deadlines).is_some_and(|before| before.promised != deadlines.promised) {
-                    self.regain(now, deadlines, out);
+                    self.continue_term_after_jeopardy(now, deadlines, out);
                 }
             }
-            LockUpdate::Regained(deadlines) => self.regain(now, deadlines, out),
+            LockUpdate::Regained(deadlines) => self.continue_term_after_jeopardy(now, deadlines, out),
             LockUpdate::Named(_) => {}
-            LockUpdate::Lost(reason) => self.lose(now, reason, out),
+            LockUpdate::Lost(reason) => self.on_lock_lost(now, reason, out),
             LockUpdate::MustResign(reason) => self.on_resign(now, self.forced_cool_down(), reason, out),
             LockUpdate::Standbys(standbys) => self.on_standbys(now, standbys),
             LockUpdate::SuccessorInvited => self.handover.on_invited(),
@@ -228,19 +227,20 @@ impl Leadership {
         }
     }
 
-    fn regain(&mut self, now: ClockReading, deadlines: LeaderDeadlines, out: &mut Outbox) {
+    fn continue_term_after_jeopardy(&mut self, now: ClockReading, deadlines: LeaderDeadlines, out: &mut Outbox) {
         self.deadlines = Some(deadlines);
         if matches!(self.state, CandidateState::Jeopardy { .. }) && !deadlines.earliest().passed(now) {
-            self.transition(Reason::Resumed, out, CandidateState::resume);
+            self.transition(Reason::Resumed, out, CandidateState::continue_term);
             out.report(Notice::TermContinued { leaderless: now.boot.since(self.jeopardy_since) });
         }
     }
 
+    /// The length of the cool-down of a leader that did not ask to resign, but was forced to or had its lock removed.
     fn forced_cool_down(&self) -> Duration {
         self.settings.timings.of_standby().lease_ttl()
     }
 
-    fn lose(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
+    fn on_lock_lost(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
         if let CandidateState::StandingDown(_) = self.state {
             return self.lose_in_drain(now, reason, out);
         }
@@ -252,11 +252,11 @@ impl Leadership {
         self.transition(reason, out, CandidateState::lose);
     }
 
-    /// If the right to lead has ended, this moves a leader into jeopardy, or ends a drain.
+    /// If the leadership deadline has passed, this moves a leader into jeopardy, or ends the drain of a planned stop.
     pub(super) fn expire_leadership(&mut self, now: ClockReading, out: &mut Outbox) {
         let Some(deadlines) = self.deadlines_in_force() else { return };
         if self.lead().is_some() || self.owner_drain().is_some() {
-            // Until now, requests may have got promises from the view of the last turn.
+            // Until this instant, requests may have got 200 responses from the view of the last turn.
             let validity = self.settings.timings.answer_validity();
             self.responses_valid_until = Some(deadlines.until.boot().min(now.boot.after(validity)));
         }
@@ -281,12 +281,12 @@ impl Leadership {
         self.transition(reason, out, CandidateState::enter_jeopardy);
     }
 
-    /// Present while it leads or drains.
+    /// The deadlines, but only while this candidate leads or its work finishes in a planned stop.
     fn deadlines_in_force(&self) -> Option<LeaderDeadlines> {
         self.deadlines.filter(|_| self.lead().is_some() || self.drain_began.is_some())
     }
 
-    /// Does what is due by the clock, by the application's health, by the pods, or because a wait is over.
+    /// Reacts to the clock, the application's health and the pods, and continues a switchover or a step-down.
     pub(super) fn advance(&mut self, now: ClockReading, out: &mut Outbox) {
         self.inherited_responses_until = self.inherited_responses_until.filter(|until| now.boot < *until);
         self.resign_if_unhealthy(now, out);
@@ -306,10 +306,10 @@ impl Leadership {
         let leadership_or_responses =
             self.deadlines_in_force().map(|deadlines| deadlines.earliest().boot()).or(self.responses_valid_until);
         let cool_down = self.cool_down.map(|cool_down| cool_down.until);
-        let deadlines = [leadership_or_responses, cool_down, self.inherited_responses_until, self.step_down_deadline()];
+        let timers = [leadership_or_responses, cool_down, self.inherited_responses_until, self.step_down_deadline()];
         let others =
             [self.handover_deadline(), self.deletion_deadline(), self.worker.deadline(), self.command.deadline()];
-        deadlines.into_iter().chain(others).flatten().chain(self.hook.paused_until()).min()
+        timers.into_iter().chain(others).flatten().chain(self.hook.paused_until()).min()
     }
 
     pub(super) const fn public_state(&self) -> PublicState {
@@ -332,20 +332,20 @@ impl Leadership {
         self.work.is_running()
     }
 
-    /// The term that it leads, and its end.
+    /// The term that this candidate leads, and the leadership deadline. The caller must compare that with the clock.
     pub(super) fn lead(&self) -> Option<Lead> {
         let CandidateState::Leading { term } = self.state else { return None };
         let deadlines = self.deadlines.expect("a leader has a right to lead");
         Some(Lead { term, until: deadlines.earliest() })
     }
 
-    /// The term that it stands down from, and the end of its right.
+    /// The term from which this candidate is stepping down, and that term's leadership deadline.
     pub(super) fn draining(&self) -> Option<Lead> {
         let term = self.state.term().filter(|_| self.public_state() == PublicState::StandingDown)?;
         Some(Lead { term, until: self.deadlines?.earliest() })
     }
 
-    /// Makes a transition and reports it.
+    /// Applies `change` to the state, and reports the transition. After a transition to `Stopped`, the driver exits.
     fn transition(&mut self, reason: Reason, out: &mut Outbox, change: impl FnOnce(&mut CandidateState)) {
         let (from, term) = (self.state.public(), self.state.term());
         change(&mut self.state);

@@ -17,30 +17,30 @@ use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum CandidateState {
-    /// Not ready yet to wait for the lock.
+    /// The candidate is not ready yet to wait for the lock.
     Starting,
-    /// Does not lead: it waits for the lock, or only observes.
+    /// The candidate does not lead: it waits for the lock, or only observes.
     Standby,
-    /// The leader of this term, until `until`.
+    /// The candidate leads this term until the leadership deadline.
     Leading { term: Term },
-    /// It led this term, but `until` has passed. It is not known yet whether it still holds the lock.
+    /// The leadership deadline of this term has passed. It is not known yet whether the candidate still holds the lock.
     Jeopardy { term: Term },
-    /// It answers 503, but may still hold the lock.
+    /// The candidate steps down: `/leader` responds with 503, but the lock may still be held.
     StandingDown(StandingDown),
-    /// It has released everything.
+    /// The candidate has released everything, and its process ends.
     Stopped,
 }
 
-/// A candidate that gives up its term or stops: what comes after that, and the current step.
+/// The state of a candidate that gives up its term or stops: the current phase, and what comes afterwards.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct StandingDown {
     pub(super) goal: Goal,
     pub(super) phase: StepDownPhase,
-    /// The term that it led, if any.
+    /// The term that the candidate led, if any.
     pub(super) term: Option<Term>,
 }
 
-/// What comes after standing down.
+/// What comes after the step-down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Goal {
     /// The process ends.
@@ -49,24 +49,24 @@ pub(super) enum Goal {
     StandBy { cooldown: Duration, reason: Reason },
 }
 
-/// The steps of standing down, in this order.
+/// The phases of a step-down, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepDownPhase {
-    /// Wait until nothing acts on the term any more. The deadline limits this wait for `awaited`, but not for the work
-    /// and for answers of an earlier process. The lock is renewed meanwhile.
+    /// Wait until nothing acts on the term any more. The deadline limits the wait for `awaited`, but not the waits for
+    /// the work and for the 200 responses of an earlier process. The lock is renewed meanwhile.
     AwaitingClients { awaited: Awaited, deadline: Instant },
     /// Wait until the pod no longer has the leader's label, at most until the deadline. The lock is renewed meanwhile.
     RemovingLabel { deadline: Instant },
-    /// The lock is being released. It has its own deadlines for that.
+    /// The lock is being released. The lock implementation limits how long that may take.
     Releasing,
 }
 
 /// What may still act on the term that is being given up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Awaited {
-    /// The id of the `AwaitResponseExpiry` effect, until all earlier answers have expired.
+    /// The id of the `AwaitResponseExpiry` effect. `None` once all 200 responses have expired.
     pub(super) responses: Option<OpId>,
-    /// Whether the end of the application is still awaited.
+    /// Whether the application has yet to exit.
     pub(super) application: bool,
 }
 
@@ -96,13 +96,13 @@ impl CandidateState {
     }
 
     pub(super) fn finish_starting(&mut self) {
-        self.assert_from(PublicState::Standby, matches!(self, Self::Starting));
+        self.assert_legal(PublicState::Standby, matches!(self, Self::Starting));
         *self = Self::Standby;
     }
 
-    /// `Starting` is left this way only to resume the term of an earlier process of this candidate.
+    /// Begins to lead. A candidate gets here directly from `Starting` only if it resumes an earlier process's term.
     pub(super) fn lead(&mut self, term: Term) {
-        self.assert_from(PublicState::Leading, matches!(self, Self::Starting | Self::Standby));
+        self.assert_legal(PublicState::Leading, matches!(self, Self::Starting | Self::Standby));
         *self = Self::Leading { term };
     }
 
@@ -111,13 +111,13 @@ impl CandidateState {
         *self = Self::Jeopardy { term };
     }
 
-    pub(super) fn resume(&mut self) {
+    pub(super) fn continue_term(&mut self) {
         let Self::Jeopardy { term } = *self else { self.illegal(PublicState::Leading) };
         *self = Self::Leading { term };
     }
 
     pub(super) fn lose(&mut self) {
-        self.assert_from(PublicState::Standby, matches!(self, Self::Leading { .. } | Self::Jeopardy { .. }));
+        self.assert_legal(PublicState::Standby, matches!(self, Self::Leading { .. } | Self::Jeopardy { .. }));
         *self = Self::Standby;
     }
 
@@ -130,7 +130,7 @@ impl CandidateState {
             },
             Goal::StandBy { .. } => matches!(self, Self::Leading { .. } | Self::Jeopardy { .. }),
         };
-        self.assert_from(PublicState::StandingDown, legal);
+        self.assert_legal(PublicState::StandingDown, legal);
         *self = Self::StandingDown(StandingDown { goal, phase, term: self.term() });
     }
 
@@ -143,17 +143,17 @@ impl CandidateState {
     /// Becomes a standby again after a resignation.
     pub(super) fn rejoin(&mut self) {
         let legal = matches!(self, Self::StandingDown(StandingDown { goal: Goal::StandBy { .. }, .. }));
-        self.assert_from(PublicState::Standby, legal);
+        self.assert_legal(PublicState::Standby, legal);
         *self = Self::Standby;
     }
 
     pub(super) fn stop(&mut self) {
         let legal = matches!(self, Self::StandingDown(StandingDown { goal: Goal::Stop, .. }));
-        self.assert_from(PublicState::Stopped, legal);
+        self.assert_legal(PublicState::Stopped, legal);
         *self = Self::Stopped;
     }
 
-    fn assert_from(&self, to: PublicState, legal: bool) {
+    fn assert_legal(&self, to: PublicState, legal: bool) {
         if !legal {
             self.illegal(to);
         }
@@ -240,8 +240,8 @@ mod tests {
     }
 
     #[test]
-    fn only_a_candidate_in_jeopardy_resumes() {
-        check(PublicState::Leading, &[CandidateState::Jeopardy { term: TERM }], CandidateState::resume);
+    fn only_a_candidate_in_jeopardy_continues_its_term() {
+        check(PublicState::Leading, &[CandidateState::Jeopardy { term: TERM }], CandidateState::continue_term);
     }
 
     #[test]
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_candidate_stands_down_to_stop_only_once() {
+    fn a_candidate_steps_down_to_stop_only_once() {
         let legal = [
             CandidateState::Starting,
             CandidateState::Standby,
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_candidate_that_stands_down_changes_its_step() {
+    fn only_a_candidate_that_steps_down_changes_its_phase() {
         let legal = [down(Goal::Stop), down(STAND_BY)];
         check(PublicState::StandingDown, &legal, |state| state.set_phase(awaiting_clients()));
     }
@@ -283,16 +283,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_candidate_that_stands_down_to_stop_stops() {
+    fn only_a_candidate_that_steps_down_to_stop_stops() {
         check(PublicState::Stopped, &[down(Goal::Stop)], CandidateState::stop);
     }
 
     #[test]
-    fn the_term_is_kept_in_jeopardy_and_while_standing_down() {
+    fn the_term_is_kept_in_jeopardy_and_while_stepping_down() {
         let mut state = CandidateState::Leading { term: TERM };
         state.enter_jeopardy();
         assert_eq!(state.term(), Some(TERM));
-        state.resume();
+        state.continue_term();
         assert_eq!(state, CandidateState::Leading { term: TERM });
         state.step_down(STAND_BY, awaiting_clients());
         assert_eq!(state.term(), Some(TERM));

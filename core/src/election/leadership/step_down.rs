@@ -1,5 +1,7 @@
-//! Voluntary standing down: first answer 503, then wait until earlier answers have expired, then wait until the pod no
-//! longer has the leader's label, then release the lock.
+//! Steps down voluntarily, because the process stops or the leader resigns. First `/leader` responds with 503. Then the
+//! candidate waits until its 200 responses have expired and its work has ended, then waits briefly until the pod has
+//! lost the leader's label, and only then releases the lock. Start with `begin_step_down`, which `on_stop` and
+//! `on_resign` call. `advance_step_down` moves on to the later phases.
 
 use std::time::Duration;
 
@@ -50,7 +52,7 @@ impl Leadership {
         self.on_step_down(now, reason, out);
         let resigns = match self.state {
             CandidateState::Leading { .. } => true,
-            // It was the leader when it accepted the request, so it must not continue the term.
+            // The candidate still led when it accepted `POST /resign`, so it must not continue the term.
             CandidateState::Jeopardy { .. } => reason == Reason::Resigned,
             CandidateState::Starting
             | CandidateState::Standby
@@ -62,7 +64,7 @@ impl Leadership {
         }
     }
 
-    /// Answers 503 from now on, and waits until nothing acts on earlier answers any more.
+    /// Makes `/leader` respond with 503, and begins the wait until nothing acts on earlier 200 responses any more.
     fn begin_step_down(&mut self, now: ClockReading, goal: Goal, reason: Reason, out: &mut Outbox) {
         let id = out.next_op();
         let application = match (goal, self.settings.application) {
@@ -112,7 +114,7 @@ impl Leadership {
         }
     }
 
-    /// Also ends the wait for the answers of an earlier process, because the same clients got them.
+    /// Ends a stop's wait for 200 responses, including those of an earlier process, which went to the same clients.
     pub(in crate::election) fn on_clients_gone(&mut self) {
         if let CandidateState::StandingDown(StandingDown {
             goal: Goal::Stop,
@@ -138,8 +140,9 @@ impl Leadership {
         }
     }
 
-    /// Takes the next step when the wait is over. Two waits do not end with the deadline. Answers of an earlier process
-    /// expire by the clock, because this process cannot count them. The work was told to stop and is killed in time.
+    /// Begins the next phase when the wait for clients is over. `deadline` ends only the wait for `awaited`. The 200
+    /// responses of an earlier process expire by the clock, because this process cannot count them. The work is awaited
+    /// without a limit here, because it was told to stop and is killed in time.
     fn advance_wait_for_clients(&mut self, now: ClockReading, awaited: Awaited, deadline: Instant) {
         if now.boot < deadline && awaited != Awaited::NOTHING {
             return;
@@ -153,7 +156,7 @@ impl Leadership {
         self.state.set_phase(next);
     }
 
-    /// The lock is released, or it will expire.
+    /// Ends the step-down, after the lock was released or left to expire.
     pub(super) fn on_released(&mut self, now: ClockReading, out: &mut Outbox) {
         let CandidateState::StandingDown(StandingDown { goal, .. }) = self.state else {
             unreachable!("only who stands down releases the lock")
@@ -162,7 +165,7 @@ impl Leadership {
             Goal::Stop => self.transition(Reason::Stopped, out, CandidateState::stop),
             Goal::StandBy { cooldown, reason } => {
                 self.responses_valid_until = None;
-                // With a duration of zero there must be no cool-down, and so no deadline.
+                // A duration of zero must give no cool-down, so that no timer is set for it.
                 let cool_down = CoolDown { until: now.boot.after(cooldown), reason };
                 self.cool_down = (!cooldown.is_zero()).then_some(cool_down);
                 self.transition(reason, out, CandidateState::rejoin);
@@ -176,8 +179,8 @@ impl Leadership {
     pub(super) fn step_down_deadline(&self) -> Option<Instant> {
         match self.state {
             CandidateState::StandingDown(StandingDown { phase, .. }) => match phase {
-                // `AwaitingClients` now waits for the work, which reports its end, or for the answers of an earlier process,
-                // which have their own deadline. `Releasing` waits for the lock, which has its own deadlines.
+                // `AwaitingClients` now waits for the work, which reports its end, or for an earlier process's 200
+                // responses, which have their own timer. `Releasing` waits for the lock, which has its own timers.
                 StepDownPhase::AwaitingClients { awaited: Awaited::NOTHING, .. } | StepDownPhase::Releasing => None,
                 StepDownPhase::AwaitingClients { deadline, .. } | StepDownPhase::RemovingLabel { deadline } => {
                     Some(deadline)
