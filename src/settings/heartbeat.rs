@@ -7,7 +7,7 @@ use super::environment::ProcessEnvironment;
 use super::leader_port::{LeaderPortFlags, is_of_a_service, parse_advertise};
 use super::listen::{HEARTBEAT_PORT, parse_heartbeat_port};
 use super::related::RelatedFlags;
-use crate::election::{LockKind, Participation, RecordKind};
+use crate::election::Participation;
 use crate::health::HostPort;
 use crate::heartbeat::HeartbeatConfig;
 use crate::input::{Faults, Flag, Takes, flags};
@@ -82,7 +82,7 @@ fn why_no_deputy(related: &RelatedFlags<'_>, lock: Option<&StoreDescription>) ->
     if related.queue().is_some() {
         return Some("cannot be used with --lock queue, whose keys cannot name a deputy; leave it out");
     }
-    (lock?.kind() == LockKind::Record(RecordKind::Plain)).then_some(
+    lock?.folder().is_some().then_some(
         "cannot be used with --lock file, where the standbys see at once that the leader's process has ended; leave it out",
     )
 }

@@ -94,7 +94,7 @@ pub async fn run(
         own.report(sidecars.iter().any(|sidecar| sidecar.has(run, command)), &mut store);
     }
     found.0.extend([store, label, advertise, health].into_iter().flat_map(|part| part.0));
-    let outlook = Outlook::of(me.timings.lease_ttl(), &in_force.unwrap_or(me.timings), me.lock().kind());
+    let outlook = Outlook::of(me.timings.lease_ttl(), &in_force.unwrap_or(me.timings), me.lock());
     print(&report::render(format, &found, Some(&outlook)));
     Ok(if found.has_failed() { Exit::No } else { Exit::Done })
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::election::{LockKind, RecordKind};
+use crate::election::LockKind;
 use crate::input::HumanDuration;
+use crate::stores::contract::StoreDescription;
 use crate::timestamps::millis;
 use crate::timings::Timings;
 
@@ -36,17 +37,17 @@ struct Range {
 
 impl Outlook {
     /// A leader renews and leads with the timings that are `in_force`. Standbys wait for the whole `lease` of the settings.
-    pub(super) fn of(lease: Duration, in_force: &Timings, kind: LockKind) -> Self {
+    pub(super) fn of(lease: Duration, in_force: &Timings, store: &StoreDescription) -> Self {
         Self {
-            failover: failover(lease, in_force, kind),
-            store_outage: store_outage(in_force, kind),
-            worst_case: worst_case(lease, in_force, kind),
+            failover: failover(lease, in_force, store),
+            store_outage: store_outage(in_force, store.kind()),
+            worst_case: worst_case(lease, in_force, store),
         }
     }
 }
 
-fn failover(lease: Duration, timings: &Timings, kind: LockKind) -> Estimate {
-    let range = if kind == LockKind::Record(RecordKind::Plain) {
+fn failover(lease: Duration, timings: &Timings, store: &StoreDescription) -> Estimate {
+    let range = if store.folder().is_some() {
         // The kernel reports the crash at once, but the last response is still valid.
         Range::new(timings.answer_validity(), timings.answer_validity())
     } else if let Some(promise) = timings.promise() {
@@ -67,18 +68,18 @@ fn store_outage(timings: &Timings, kind: LockKind) -> Estimate {
     Estimate { range, message }
 }
 
-fn worst_case(lease: Duration, timings: &Timings, kind: LockKind) -> Estimate {
+fn worst_case(lease: Duration, timings: &Timings, store: &StoreDescription) -> Estimate {
     let interval = timings.keepalive_interval();
     // New replicas do not know when the last renewal was, and need a moment to join.
     let for_newcomers = Range::new(lease.saturating_sub(interval), lease + interval);
-    let (event, range) = if kind == LockKind::Record(RecordKind::Plain) {
+    let (event, range) = if store.folder().is_some() {
         ("the leader freezes", Range::after_renewal(lease, timings))
     } else if timings.promise().is_some() {
         ("the leader and its deputy are lost together", for_newcomers)
     } else {
         ("all replicas crash and new ones start", for_newcomers)
     };
-    let message = if lease < LONG_LEASE_MIN || kind == LockKind::Record(RecordKind::Plain) {
+    let message = if lease < LONG_LEASE_MIN || store.folder().is_some() {
         format!("if {event}, nobody leads for {range}")
     } else {
         let way_out = "once the leader is surely dead, bellwether force-release ends the wait";

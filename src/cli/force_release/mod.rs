@@ -10,11 +10,11 @@ use super::exit::Exit;
 use super::output::{fail, print};
 use super::running_sidecar::RunningSidecar;
 use crate::clock;
-use crate::election::{BlockingLock, RecordKind, RenewalWatch, WatchVerdict, watch_time};
+use crate::election::{BlockingLock, RenewalWatch, WatchVerdict, watch_time};
 use crate::heartbeat::{PortState, probe};
 use crate::input::{ConfigFault, Faults, HumanDuration, printable, shell_word};
 use crate::settings::{ForceReleaseConfig, ForceReleaseFlags, RunFlags};
-use crate::stores::contract::{LockHolder, StoreError};
+use crate::stores::contract::{LockHolder, StoreDescription, StoreError};
 use crate::timings::{LEASE_TTL_DEFAULT, LEASE_TTL_MAX, default_keepalive_interval};
 
 /// Examples and exit codes, below the flags.
@@ -98,7 +98,7 @@ async fn force_release(config: &ForceReleaseConfig) -> Result<(), Refusal> {
     let Some(lock) = &first.blocking else { return end_without_release(&first) };
     let assertion = assertion(config, lock, first.holder.as_ref())?;
     if let Some(holder) = &first.holder {
-        refuse_running_process(lock, holder).await?;
+        refuse_running_process(store, lock, holder).await?;
     }
     say(&format!("You assert that {assertion}."));
     say(
@@ -146,10 +146,14 @@ fn assertion(config: &ForceReleaseConfig, lock: &BlockingLock, holder: Option<&L
     }
 }
 
-async fn refuse_running_process(lock: &BlockingLock, holder: &LockHolder) -> Result<(), Refusal> {
+async fn refuse_running_process(
+    store: &StoreDescription,
+    lock: &BlockingLock,
+    holder: &LockHolder,
+) -> Result<(), Refusal> {
     let name = &holder.identity;
-    let why = match (&holder.peer, lock) {
-        (Some(peer), _) => match (probe(peer).await, &peer.address) {
+    let why = match &holder.peer {
+        Some(peer) => match (probe(peer).await, &peer.address) {
             // The assertion is then about all replicas, and this one is known not to lead.
             (PortState::Idle, at) if lock.is_old() => {
                 say(&format!(
@@ -169,11 +173,11 @@ async fn refuse_running_process(lock: &BlockingLock, holder: &LockHolder) -> Res
                 return Ok(());
             }
         },
-        (None, BlockingLock::Record { kind: RecordKind::Plain, .. }) if !holder.has_gone => format!(
+        None if store.folder().is_some() && !holder.has_gone => format!(
             "the lock directory does not show that {name} and its work have ended. Stop them, and a standby takes over \
              by itself"
         ),
-        (None, BlockingLock::Keys { .. } | BlockingLock::Record { .. } | BlockingLock::Missing(_)) => return Ok(()),
+        None => return Ok(()),
     };
     Err(Refusal::new(Exit::No, &why))
 }

@@ -58,6 +58,7 @@ pub(crate) struct Listener {
 
 /// Everything in a run besides the machines. Times are nanoseconds.
 pub(crate) struct Rows {
+    lock: Lock,
     kind: RecordKind,
     data: RowStore,
     sidecars: Sidecars,
@@ -79,7 +80,7 @@ pub(crate) struct Rows {
 
 impl Rows {
     fn is_file(&self) -> bool {
-        self.kind == RecordKind::Plain
+        self.lock == Lock::File
     }
 }
 
@@ -132,12 +133,13 @@ impl Store for Rows {
         let leases: BTreeSet<Duration> = nodes.iter().map(|node| node.timings.lease_ttl()).collect();
         let plan = plan::plan(scenario, nodes.len(), &leases, is_mixed);
         let replication = Replication::new(&leases, is_mixed, scenario.control);
-        let first = if kind == RecordKind::Plain { Server::ONLY } else { replication.server(1, 0, scenario.control) };
+        let first = if scenario.lock == Lock::File { Server::ONLY } else { replication.server(1, 0, scenario.control) };
         let mut data = RowStore::new(first);
         if let Some(Control::VersionWithout(part)) = scenario.control {
             data.leave_out(part);
         }
         let store = Self {
+            lock: scenario.lock,
             kind,
             data,
             sidecars: Sidecars::new(kind, nodes.len(), scenario.has_deputies),
