@@ -211,6 +211,34 @@ fn status_as_json_has_the_same_shape_wherever_it_comes_from() {
 }
 
 #[test]
+fn status_reads_the_oldest_sidecar_and_ignores_what_a_newer_one_changes() {
+    // These are all the fields that commit 82a7c03 writes.
+    let mut body = json!({
+        "name": "web-0", "identity": "web-0", "election": "default/web", "leading": true, "state": "leading", "epoch": 0,
+        "term": 7, "valid_for_ms": 0, "since": "a", "etcd": "connected", "version": "1", "part": "candidate",
+        "not_leading": null, "not_leading_reason": null, "candidates_total": 1, "jeopardy_episodes": 0,
+        "candidates": [{"identity": "web-0", "epoch": 0, "registered_at": "a", "leading_since": "a"}],
+        "recent_terms": [{"name": "web-0", "epoch": 0, "term": 7, "seen_at": "a"}],
+        "timings": {
+            "lease_ttl_ms": 15000, "keepalive_interval_ms": 3000, "attempt_timeout_ms": 1000, "safety_margin_ms": 2000,
+            "reconnect_window_ms": 5000, "answer_validity_ms": 1000, "drain_timeout_ms": 5000,
+        },
+        "endpoints": [{"url": "http://a:2379", "health": "answering", "failed_operation": null, "failure": null, "version": null}],
+    });
+    assert!(table_of(&body).contains("\nLeader    web-0, term 7, epoch 0\n"));
+
+    let unused = ["/leading", "/valid_for_ms", "/version", "/jeopardy_episodes", "/timings"];
+    for field in unused.into_iter().chain(["/candidates/0/epoch", "/endpoints/0/version"]) {
+        *body.pointer_mut(field).expect("the body has this field") = json!(["another type"]);
+    }
+    for field in ["/state", "/etcd", "/part", "/not_leading_reason", "/endpoints/0/health"] {
+        *body.pointer_mut(field).expect("the body has this field") = json!("newer");
+    }
+    body["something"] = json!("newer");
+    assert!(table_of(&body).contains("\nLeader    web-0, term 7, epoch 0\n"));
+}
+
+#[test]
 fn an_observer_is_not_called_the_heir() {
     let mut body = status_body();
     for reason in ["app_unhealthy", "app_starting", "never_leads"] {
