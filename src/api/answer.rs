@@ -1,4 +1,4 @@
-//! The answers of `/`, `/leader` and `/status`. Each is built from one view and one reading of the clock.
+//! The responses of `/` and `/leader`. Each is built from one view and one reading of the clock.
 
 use std::time::Duration;
 
@@ -8,24 +8,18 @@ use super::config::Compat;
 use super::info::SidecarInfo;
 use super::validity::AskedValidity;
 use super::version::{AnswerVersion, ProcessNonce};
-use crate::election::{
-    CandidateView, DeputyState, DeputyView, EndpointHealth, EndpointView, KnownLeader, NotLeading, Participation,
-    PublicState, RecentTerm, View,
-};
-use crate::ids::{PodRevision, Term};
+use crate::election::{KnownLeader, NotLeading, PublicState, View};
+use crate::ids::Term;
 use crate::named::Named as _;
-use crate::stores::contract::{LockHolder, LockState};
-use crate::survey::{LockWait, StoreReading};
 use crate::time::{ClockReading, Instant, WallTime};
 use crate::timestamps::{millis, seconds};
-use crate::timings::Timings;
 
 /// The view at one moment. Everything that an answer says about leading comes from here, so that status line, headers
 /// and body cannot contradict each other.
 #[derive(Debug)]
 pub(super) struct ViewSnapshot<'a> {
-    view: &'a View,
-    info: &'a SidecarInfo,
+    pub(super) view: &'a View,
+    pub(super) info: &'a SidecarInfo,
     now: ClockReading,
     version: AnswerVersion,
     /// How long the answer is valid. Present only while this candidate leads.
@@ -159,44 +153,49 @@ impl<'a> NameBody<'a> {
     }
 }
 
-/// The body of `/leader`.
-#[derive(Debug, Serialize)]
-pub(super) struct LeaderBody<'a> {
-    name: &'a str,
-    identity: &'a str,
-    election: &'a str,
+/// The body of `/leader`, and the first fields of `/status`. Its rules for reading are those of `bellwether status`.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct LeaderBody {
+    #[serde(default)]
+    pub name: String,
+    pub identity: String,
+    pub election: String,
+    #[serde(skip_deserializing)]
     leading: bool,
-    state: &'static str,
-    epoch: u64,
-    term: i64,
+    pub state: String,
+    pub epoch: Option<u64>,
+    #[serde(default)]
+    pub term: i64,
+    #[serde(skip_deserializing)]
     valid_for_ms: u64,
-    since: String,
+    pub since: Option<String>,
     /// For a lock in etcd. For all other stores, `store` has the same value.
     #[serde(skip_serializing_if = "Option::is_none")]
-    etcd: Option<&'static str>,
+    pub etcd: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    store: Option<&'static str>,
+    pub store: Option<String>,
+    #[serde(skip_deserializing)]
     version: String,
 }
 
-impl<'a> LeaderBody<'a> {
+impl LeaderBody {
     /// `is_addressed`: whether the client means this sidecar. If not, the answer says that this sidecar does not lead.
-    pub(super) fn of(snapshot: &ViewSnapshot<'a>, is_addressed: bool) -> Self {
+    pub(super) fn of(snapshot: &ViewSnapshot<'_>, is_addressed: bool) -> Self {
         let leading = snapshot.leading().filter(|_| is_addressed);
         let leader = snapshot.leader();
         let (contact, is_in_etcd) = (snapshot.view.contact.as_str(), !snapshot.info.endpoints.is_empty());
         Self {
-            name: leader.map_or("", |leader| leader.identity.as_str()),
-            identity: snapshot.info.identity.as_str(),
-            election: &snapshot.info.election,
+            name: leader.map(|leader| leader.identity.to_string()).unwrap_or_default(),
+            identity: snapshot.info.identity.to_string(),
+            election: snapshot.info.election.clone(),
             leading: leading.is_some(),
-            state: snapshot.state().as_str(),
-            epoch: snapshot.view.epoch.0,
+            state: snapshot.state().as_str().to_owned(),
+            epoch: Some(snapshot.view.epoch.0),
             term: leader.map_or(0, |leader| leader.term.token.0),
             valid_for_ms: millis(leading.map_or(Duration::ZERO, |leading| leading.valid_for)),
-            since: seconds(snapshot.since()),
-            etcd: is_in_etcd.then_some(contact),
-            store: (!is_in_etcd).then_some(contact),
+            since: Some(seconds(snapshot.since())),
+            etcd: is_in_etcd.then(|| contact.to_owned()),
+            store: (!is_in_etcd).then(|| contact.to_owned()),
             version: snapshot.version.to_string(),
         }
     }
@@ -205,245 +204,8 @@ impl<'a> LeaderBody<'a> {
     pub(super) fn into_event_body(self) -> Self {
         Self { valid_for_ms: 0, ..self }
     }
-}
 
-/// The body of `/status`.
-#[derive(Debug, Serialize)]
-pub(super) struct StatusBody<'a> {
-    #[serde(flatten)]
-    leader: LeaderBody<'a>,
-    /// This and `record` are left out if the lock is in etcd or is a Lease.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    lock: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    record: Option<&'a str>,
-    part: &'static str,
-    not_leading: Option<String>,
-    not_leading_reason: Option<&'static str>,
-    /// Left out unless a person must act before this sidecar can lead.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    blocked: Option<String>,
-    candidates: Vec<CandidateBody<'a>>,
-    /// Left out if the candidates are not counted. Then `candidates` has only the leader and the candidates that claim
-    /// first.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    candidates_total: Option<u64>,
-    recent_terms: Vec<TermBody<'a>>,
-    jeopardy_episodes: u64,
-    timings: TimingsBody,
-    endpoints: Vec<EndpointBody<'a>>,
-    /// Whether it was asked for a named lock or for shards since its start. Left out if it was not.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    uses_locks: bool,
-    /// Missing until an owner has shown that the application has workers.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    worker: Option<&'static str>,
-    /// Left out without `--failover-time`. Only the leader says that there is none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    deputy: Option<DeputyBody>,
-}
-
-/// The leader's deputy, in `/status` and in `bellwether status`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub struct DeputyBody {
-    /// `None` while it is missing.
-    pub identity: Option<String>,
-    /// The name of a [`DeputyState`].
-    pub state: String,
-}
-
-impl DeputyBody {
-    /// The deputy as the lock shows it. `None` if the holder wants none.
-    #[must_use]
-    pub fn stored(holder: &LockHolder) -> Option<Self> {
-        let peer = holder.peer.as_ref()?;
-        Some(Self::of(holder.deputy.as_ref().map(|deputy| DeputyView::named(deputy, peer)).as_ref()))
-    }
-
-    /// For a leader that wants a deputy.
-    #[must_use]
-    pub fn of(deputy: Option<&DeputyView>) -> Self {
-        Self { identity: deputy.map(|it| it.identity.to_string()), state: DeputyState::of(deputy).as_str().to_owned() }
-    }
-}
-
-impl<'a> StatusBody<'a> {
-    pub(super) fn of(snapshot: &ViewSnapshot<'a>, uses_locks: bool) -> Self {
-        let ViewSnapshot { view, info, .. } = snapshot;
-        Self {
-            leader: LeaderBody::of(snapshot, true),
-            uses_locks,
-            deputy: (view.deputy.is_some() || (view.lead.is_some() && info.timings.promise().is_some()))
-                .then(|| DeputyBody::of(view.deputy.as_ref())),
-            worker: view.worker.name(),
-            blocked: view.ability.blocked().map(NotLeading::sentence),
-            lock: info.record.as_ref().map(|(lock, _)| *lock),
-            record: info.record.as_ref().map(|(_, place)| place.as_str()),
-            part: match info.part {
-                Participation::Candidate => "candidate",
-                Participation::Observer => "observer",
-            },
-            not_leading: snapshot.not_leading().map(NotLeading::sentence),
-            not_leading_reason: snapshot.not_leading().map(NotLeading::as_str),
-            candidates: view.candidates.iter().map(CandidateBody::of).collect(),
-            candidates_total: view.candidates_total,
-            recent_terms: view.recent_terms.iter().map(TermBody::of).collect(),
-            jeopardy_episodes: view.jeopardy_episodes,
-            timings: TimingsBody::of(&info.timings),
-            endpoints: info
-                .endpoints
-                .iter()
-                .enumerate()
-                .map(|(index, url)| EndpointBody::of(url, view.endpoints.get(index)))
-                .collect(),
-        }
-    }
-}
-
-/// The body of `/status/store`.
-#[derive(Debug, Serialize)]
-pub(super) struct StoredStatusBody<'a> {
-    wait: Option<&'a LockWait>,
-    /// Left out without a wait.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    lock_flags: Option<&'a str>,
-    candidates: Vec<CandidateBody<'a>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    candidates_total: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    deputy: Option<DeputyBody>,
-    warnings: &'a [String],
-}
-
-impl<'a> StoredStatusBody<'a> {
-    pub(super) fn of(reading: &'a StoreReading, candidates: &'a [CandidateView], lock_flags: &'a str) -> Self {
-        Self {
-            lock_flags: reading.wait.as_ref().map(|_| lock_flags),
-            wait: reading.wait.as_ref(),
-            candidates: candidates.iter().map(CandidateBody::of).collect(),
-            candidates_total: if let LockState::Keys(keys) = &reading.lock {
-                Some(keys.candidates_total)
-            } else {
-                None
-            },
-            deputy: reading.holder.as_ref().and_then(DeputyBody::stored),
-            warnings: &reading.warnings,
-        }
-    }
-}
-
-/// A registered candidate. The other fields are unknown if another version of Bellwether wrote them.
-#[derive(Debug, Serialize)]
-struct CandidateBody<'a> {
-    identity: &'a str,
-    epoch: Option<u64>,
-    registered_at: Option<String>,
-    leading_since: Option<String>,
-    pod_revision: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    priority: Option<u16>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    ready: Option<bool>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    job: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    worker: bool,
-}
-
-impl<'a> CandidateBody<'a> {
-    fn of(candidate: &'a CandidateView) -> Self {
-        let record = candidate.record.as_ref();
-        Self {
-            identity: candidate.identity.as_str(),
-            epoch: record.map(|record| record.epoch.0),
-            registered_at: record.map(|record| seconds(record.registered_at)),
-            leading_since: candidate.leading_since.map(seconds),
-            pod_revision: record.and_then(|record| record.pod_revision.as_ref()).map(PodRevision::as_str),
-            priority: Some(candidate.priority.0).filter(|priority| *priority > 0),
-            ready: candidate.readiness.field(),
-            job: candidate.readiness.is_of_job(),
-            worker: candidate.has_worker,
-        }
-    }
-}
-
-/// A term this sidecar saw.
-#[derive(Debug, Serialize)]
-struct TermBody<'a> {
-    name: &'a str,
-    epoch: u64,
-    term: i64,
-    seen_at: String,
-    ended: Option<&'static str>,
-    leaderless_min_ms: Option<u64>,
-    leaderless_max_ms: Option<u64>,
-}
-
-impl<'a> TermBody<'a> {
-    fn of(recent: &'a RecentTerm) -> Self {
-        Self {
-            name: recent.leader.identity.as_str(),
-            epoch: recent.leader.term.epoch.0,
-            term: recent.leader.term.token.0,
-            seen_at: seconds(recent.seen_at),
-            ended: recent.ended.map(|how| how.as_str()),
-            leaderless_min_ms: recent.leaderless.map(|time| millis(time.min)),
-            leaderless_max_ms: recent.leaderless.and_then(|time| time.max).map(millis),
-        }
-    }
-}
-
-#[derive(Debug, Serialize)]
-#[expect(clippy::struct_field_names, reason = "every name in the JSON carries its unit")]
-struct TimingsBody {
-    lease_ttl_ms: u64,
-    keepalive_interval_ms: u64,
-    attempt_timeout_ms: u64,
-    safety_margin_ms: u64,
-    reconnect_window_ms: u64,
-    answer_validity_ms: u64,
-    drain_timeout_ms: u64,
-    session_ttl_ms: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    failover_time_ms: Option<u64>,
-}
-
-impl TimingsBody {
-    fn of(timings: &Timings) -> Self {
-        Self {
-            lease_ttl_ms: millis(timings.lease_ttl()),
-            keepalive_interval_ms: millis(timings.keepalive_interval()),
-            attempt_timeout_ms: millis(timings.attempt_timeout()),
-            safety_margin_ms: millis(timings.safety_margin()),
-            reconnect_window_ms: millis(timings.reconnect_window()),
-            answer_validity_ms: millis(timings.answer_validity()),
-            drain_timeout_ms: millis(timings.drain_timeout()),
-            session_ttl_ms: millis(timings.of_sessions().lease_ttl()),
-            failover_time_ms: timings.promise().map(|promise| millis(promise.failover_time)),
-        }
-    }
-}
-
-/// An etcd endpoint, with its last failure if it is failing.
-#[derive(Debug, Serialize)]
-struct EndpointBody<'a> {
-    url: &'a str,
-    health: &'static str,
-    failed_operation: Option<&'static str>,
-    failure: Option<&'static str>,
-    version: Option<&'a str>,
-}
-
-impl<'a> EndpointBody<'a> {
-    fn of(url: &'a str, endpoint: Option<&'a EndpointView>) -> Self {
-        let (health, failed_operation, failure) = match endpoint.map_or(&EndpointHealth::Unknown, |it| &it.health) {
-            EndpointHealth::Unknown => ("unknown", None, None),
-            EndpointHealth::Answering => ("answering", None, None),
-            EndpointHealth::Failing { operation, kind } => ("failing", Some(operation.as_str()), Some(kind.as_str())),
-            EndpointHealth::Refused => ("refused", None, None),
-            EndpointHealth::Unsupported(what) => ("unsupported", None, Some(what.as_str())),
-        };
-        let version = endpoint.and_then(|endpoint| endpoint.version.as_deref());
-        Self { url, health, failed_operation, failure, version }
+    pub fn contact(&self) -> Option<&str> {
+        self.etcd.as_deref().or(self.store.as_deref())
     }
 }

@@ -37,6 +37,7 @@ mod running_jobs;
 mod sender;
 mod server;
 mod shared;
+mod status;
 mod stopped_write;
 mod term_headers;
 mod validity;
@@ -47,7 +48,7 @@ mod workers;
 
 use std::net::SocketAddr;
 
-pub use self::answer::DeputyBody;
+pub(crate) use self::answer::LeaderBody;
 pub use self::clock::Clock;
 pub use self::config::{Compat, HttpConfig, HttpListen};
 pub use self::error::HttpError;
@@ -64,6 +65,7 @@ use self::routes::{local_api, probes};
 pub use self::running_jobs::RunningJobs;
 pub use self::server::BoundServer;
 pub use self::shared::{Shared, StoreClients};
+pub(crate) use self::status::{CandidateBody, DeputyBody, EndpointBody, StatusBody, StoredStatusBody, TermBody};
 pub use self::stopped_write::install_sigcont_handler;
 pub use self::workers::SharedWorkers;
 

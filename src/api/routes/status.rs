@@ -7,10 +7,11 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 
-use crate::api::answer::{NameBody, StatusBody, StoredStatusBody};
+use crate::api::answer::NameBody;
 use crate::api::connection::{AnswerExtension, record_promise};
 use crate::api::refusal::{Refusal, json};
 use crate::api::shared::Shared;
+use crate::api::status::{StatusBody, StoredStatusBody};
 use crate::api::term_headers::with_term_headers;
 use crate::api::validity::AskedValidity;
 
@@ -39,5 +40,5 @@ pub(super) async fn status(
 pub(super) async fn stored_status(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refusal> {
     let reading = shared.reader.read().await;
     let reading = reading.map_err(|error| Refusal::unavailable(format!("the lock cannot be read: {error}")))?;
-    Ok(json(StatusCode::OK, &StoredStatusBody::of(&reading, &reading.lock.candidates(), &shared.reader.lock_flags)))
+    Ok(json(StatusCode::OK, &StoredStatusBody::of(&reading, &shared.reader.lock_flags)))
 }

@@ -18,7 +18,7 @@ use crate::workers::{Worker, WorkerLoss};
 /// A sidecar responds from memory. Another program on its address may never respond.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The fields of `/status` that are used here.
+/// The fields of `/status` that are used here. `StatusBody` would also fail for fields that this check does not need.
 #[derive(Deserialize)]
 pub(super) struct SidecarAtAddress {
     election: String,

@@ -132,21 +132,19 @@ fn deputy_line(DeputyBody { identity, state }: &DeputyBody) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::CandidateBody;
     use crate::cli::status::json;
     use crate::cli::status::report::ReportedLeader;
-    use crate::cli::status::roles::{ListState, RegisteredCandidate, with_roles};
-    use crate::election::{Readiness, WorkStatus};
+    use crate::cli::status::roles::{ListState, with_roles};
+    use crate::election::WorkStatus;
     use crate::time::WallTime;
 
     fn report() -> StatusReport {
         let at = Some("2026-11-22T07:00:00Z".to_owned());
-        let queue = ["web-0", "web-1", "web-22"].map(|name| RegisteredCandidate {
+        let queue = ["web-0", "web-1", "web-22"].map(|name| CandidateBody {
             identity: name.into(),
-            at: at.clone(),
-            priority: 0,
-            readiness: Readiness::Unknown,
-            worker: false,
-            pod_revision: None,
+            registered_at: at.clone(),
+            ..CandidateBody::default()
         });
         StatusReport {
             election: "default/web".into(),

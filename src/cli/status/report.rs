@@ -3,8 +3,7 @@
 use serde::{Serialize, Serializer};
 use strum::IntoStaticStr;
 
-use super::terms::SeenTerm;
-use crate::api::DeputyBody;
+use crate::api::{DeputyBody, TermBody};
 use crate::election::{LeaderEvidence, WorkStatus};
 use crate::jobs::RunJson;
 use crate::locks::{GroupJson, HolderJson};
@@ -56,7 +55,7 @@ pub struct StatusReport {
     pub candidates_total: Option<u64>,
     /// The terms that a sidecar has seen, the newest first. A store keeps none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub recent_terms: Vec<SeenTerm>,
+    pub recent_terms: Vec<TermBody>,
     /// The last run of each scheduled job. Left out if there is none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<RunJson>,

@@ -1,10 +1,10 @@
 //! Who of the candidates leads, and who is next.
 
 use super::report::{CandidateRole, ListedCandidate};
+use crate::api::CandidateBody;
 use crate::election::etcd::FRONT_SIZE;
-use crate::election::{CandidateView, Rank, Readiness, order_of_claims};
+use crate::election::{Rank, order_of_claims};
 use crate::ids::Priority;
-use crate::timestamps::seconds;
 
 /// Whether the list of candidates is current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,53 +17,17 @@ pub enum ListState<'a> {
     Past,
 }
 
-/// A registered candidate.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RegisteredCandidate {
-    /// Its identity.
-    pub identity: String,
-    /// When it registered, in RFC 3339, if that is known.
-    pub at: Option<String>,
-    /// The revision of its pod's workload, if that is known.
-    pub pod_revision: Option<String>,
-    /// The priority that counts for it now.
-    pub priority: u16,
-    /// What it says about its pod.
-    pub readiness: Readiness,
-    /// It is a standby, and says that it has a worker.
-    pub worker: bool,
-}
-
-impl RegisteredCandidate {
-    pub fn of(candidate: &CandidateView) -> Self {
-        let record = candidate.record.as_ref();
-        Self {
-            identity: candidate.identity.to_string(),
-            at: record.map(|record| seconds(record.registered_at)),
-            pod_revision: record.and_then(|record| Some(record.pod_revision.as_ref()?.as_str().to_owned())),
-            priority: candidate.priority.0,
-            readiness: candidate.readiness,
-            worker: candidate.has_worker,
-        }
-    }
-}
-
 /// Gives each candidate its role. `queue` begins with the oldest. If several have the leader's name, the oldest of them
 /// is the leader.
-pub fn with_roles<'a>(
-    queue: &'a [RegisteredCandidate],
-    leader: Option<&str>,
-    line: ListState<'_>,
-) -> Vec<ListedCandidate> {
+pub fn with_roles<'a>(queue: &'a [CandidateBody], leader: Option<&str>, line: ListState<'_>) -> Vec<ListedCandidate> {
     let lead = queue.iter().position(|one| leader == Some(&one.identity));
-    let waits = |(place, one): &(usize, &RegisteredCandidate)| {
-        lead != Some(*place) && line != ListState::Without(&one.identity)
-    };
-    let rank = |(place, one): (usize, &'a RegisteredCandidate)| {
+    let waits =
+        |(place, one): &(usize, &CandidateBody)| lead != Some(*place) && line != ListState::Without(&one.identity);
+    let rank = |(place, one): (usize, &'a CandidateBody)| {
         // A record has no times of registration. It lists its standbys in the order of their claims.
-        let counts = place < FRONT_SIZE && one.at.is_some();
-        let priority = Priority(if counts { one.priority } else { 0 });
-        let (readiness, has_worker) = (one.readiness, one.worker && one.at.is_some());
+        let counts = place < FRONT_SIZE && one.registered_at.is_some();
+        let priority = Priority(one.priority.filter(|_| counts).unwrap_or(0));
+        let (readiness, has_worker) = (one.readiness(), one.worker && one.registered_at.is_some());
         (place, Rank { readiness, revision: one.pod_revision.as_deref(), has_worker, priority })
     };
     let (waiting, ranks): (Vec<usize>, Vec<_>) = queue.iter().enumerate().filter(waits).map(rank).unzip();
@@ -81,13 +45,13 @@ pub fn with_roles<'a>(
             CandidateRole::Standby
         }
     };
-    let listed = |(place, one): (usize, &RegisteredCandidate)| ListedCandidate {
+    let listed = |(place, one): (usize, &CandidateBody)| ListedCandidate {
         identity: one.identity.clone(),
         role: role(place, &one.identity),
-        registered_at: one.at.clone(),
-        priority: Some(one.priority).filter(|priority| *priority > 0),
-        ready: one.readiness.field(),
-        job: one.readiness.is_of_job(),
+        registered_at: one.registered_at.clone(),
+        priority: one.priority.filter(|priority| *priority > 0),
+        ready: one.readiness().field(),
+        job: one.readiness().is_of_job(),
         worker: one.worker,
     };
     queue.iter().enumerate().map(listed).collect()
@@ -109,13 +73,10 @@ mod tests {
             (replaced, Some("0"), ListState::Current, [Leader, Standby, Heir, Standby]),
             (replaced, Some("2"), ListState::Current, [Standby, Standby, Leader, Heir]),
         ] {
-            let queue = [0, 1, 2, 3].map(|place: usize| RegisteredCandidate {
+            let queue = [0, 1, 2, 3].map(|place: usize| CandidateBody {
                 identity: place.to_string(),
-                at: None,
-                priority: 0,
-                readiness: Readiness::Unknown,
-                worker: false,
                 pod_revision: revisions[place].map(Into::into),
+                ..CandidateBody::default()
             });
             let given: Vec<_> = with_roles(&queue, leader, line).iter().map(|candidate| candidate.role).collect();
             assert_eq!(given, roles, "{leader:?} {line:?}");

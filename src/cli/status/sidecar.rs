@@ -5,20 +5,17 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use futures_util::future::OptionFuture;
 use hyper::{Method, StatusCode};
-use serde::Deserialize;
 
 use super::report::{CandidateRole, ReportSource, ReportedLeader, StatusReport};
-use super::roles::{ListState, RegisteredCandidate, with_roles};
-use super::terms::SeenTerm;
+use super::roles::{ListState, with_roles};
 use super::{jobs, locks};
-use crate::api::DeputyBody;
+use crate::api::{EndpointBody, LeaderBody, StatusBody, StoredStatusBody};
 use crate::cli::ask::{AskError, ask};
-use crate::election::{LeaderEvidence, NotLeading, Readiness, WorkStatus};
+use crate::election::{LeaderEvidence, NotLeading, WorkStatus};
 use crate::input::shell_word;
 use crate::named::Named as _;
 use crate::settings::{ApiAddress, SidecarQuery};
 use crate::stores::contract::ElectionName;
-use crate::survey::LockWait;
 use crate::workers::Worker;
 
 /// Requests `/status`, and then the stored lock, the jobs, the locks and the shards.
@@ -26,12 +23,12 @@ async fn ask_sidecar(address: &ApiAddress, timeout: Duration, store_timeout: Dur
     // Nothing acts on this answer, so a release need not wait for it.
     let answer = ask(address, Method::GET, "/status?valid_for=0s", timeout).await?;
     ensure!(answer.status == StatusCode::OK, "{address} answered {} to GET /status; is that a sidecar?", answer.status);
-    let body: SidecarStatus = serde_json::from_str(&answer.body)
+    let body: StatusBody = serde_json::from_str(&answer.body)
         .with_context(|| format!("{address} did not answer with a sidecar's status"))?;
-    let has_store = body.contact() != Some("unreachable");
+    let has_store = body.summary.contact() != Some("unreachable");
     let timeout = if has_store { store_timeout } else { timeout };
     // Locks on Leases need rights that most sidecars lack, and the API server records each refusal.
-    let (uses_locks, is_lease) = (body.uses_locks, body.etcd.is_none() && body.lock.is_none());
+    let (uses_locks, is_lease) = (body.uses_locks, body.summary.etcd.is_none() && body.lock.is_none());
     let locks = OptionFuture::from((uses_locks || !is_lease).then(|| locks::of_sidecar(address, "locks", timeout)));
     let stored = OptionFuture::from(has_store.then(|| ask_for_stored(address, timeout)));
     let (jobs, locks, stored) = tokio::join!(jobs::of_sidecar(address, timeout), locks, stored);
@@ -92,93 +89,36 @@ pub async fn read_status(query: &SidecarQuery) -> anyhow::Result<StatusReport> {
     checked.map_err(|error| if otherwise.is_some() { error } else { anyhow!("{error:#}; {ADVICE}") })
 }
 
-/// The fields of `/status` that are used here. Other versions may leave some of them out.
-#[derive(Deserialize)]
-struct SidecarStatus {
-    identity: String,
-    election: String,
-    state: String,
-    #[serde(default)]
-    name: String,
-    epoch: Option<u64>,
-    #[serde(default)]
-    term: i64,
-    since: Option<String>,
-    etcd: Option<String>,
-    /// Takes the place of `etcd` for a lock that is not in etcd.
-    store: Option<String>,
-    lock: Option<String>,
-    record: Option<String>,
-    part: Option<String>,
-    not_leading: Option<String>,
-    not_leading_reason: Option<String>,
-    blocked: Option<String>,
-    worker: Option<String>,
-    deputy: Option<DeputyBody>,
-    #[serde(default)]
-    candidates: Vec<SidecarCandidate>,
-    /// Left out if the candidates are not counted.
-    candidates_total: Option<u64>,
-    #[serde(default)]
-    endpoints: Vec<SidecarEndpoint>,
-    /// The newest first.
-    #[serde(default)]
-    recent_terms: Vec<SeenTerm>,
-    #[serde(default)]
-    uses_locks: bool,
-}
-
-impl SidecarStatus {
-    fn contact(&self) -> Option<&str> {
-        self.etcd.as_deref().or(self.store.as_deref())
-    }
-
-    /// `of_other` is what is known of another leader that this sidecar names.
-    fn evidence(&self, of_other: LeaderEvidence) -> LeaderEvidence {
-        let has_led_last = self.recent_terms.first().is_some_and(|term| term.name == self.identity);
-        match self.name.as_str() {
-            "" if self.state == "standing_down" && has_led_last => LeaderEvidence::Draining,
-            "" if self.contact().is_some_and(|contact| contact != "connected") => LeaderEvidence::Unseen,
-            "" if self.not_leading_reason.as_deref() == Some(NotLeading::IdentityTaken.as_str()) => {
-                LeaderEvidence::Unseen
-            }
-            "" => LeaderEvidence::Nobody,
-            name if name == self.identity && self.state == "leading" => {
-                LeaderEvidence::Itself(Worker::named(self.worker.as_deref()))
-            }
-            _ => of_other,
-        }
-    }
-
-    /// The leader's own time, so that all replicas agree. `since` is when this sidecar first saw the leader. That is when
-    /// the term began only if the sidecar was there.
-    fn leading_since(&self) -> Option<String> {
-        let told = self.candidates.iter().find(|it| it.identity == self.name).and_then(|it| it.leading_since.as_ref());
-        let earlier = self.recent_terms.get(1);
-        // The list can be older than the term, and then has an earlier term of this leader. Such texts sort by time.
-        let is_of_earlier_term = |told: &&String| {
-            earlier.is_some_and(|it| **told < it.seen_at)
-                && self.recent_terms[1..].iter().any(|it| it.name == self.name)
-        };
-        let was_there = self.name.is_empty() || self.name == self.identity || self.recent_terms.len() != 1;
-        told.filter(|told| !is_of_earlier_term(told)).or(self.since.as_ref().filter(|_| was_there)).cloned()
+/// `of_other` is what is known of another leader that this sidecar names.
+fn evidence(body: &StatusBody, of_other: LeaderEvidence) -> LeaderEvidence {
+    let LeaderBody { name, identity, state, .. } = &body.summary;
+    let has_led_last = body.recent_terms.first().is_some_and(|term| term.name == *identity);
+    match name.as_str() {
+        "" if state == "standing_down" && has_led_last => LeaderEvidence::Draining,
+        "" if body.summary.contact().is_some_and(|contact| contact != "connected") => LeaderEvidence::Unseen,
+        "" if body.not_leading_reason.as_deref() == Some(NotLeading::IdentityTaken.as_str()) => LeaderEvidence::Unseen,
+        "" => LeaderEvidence::Nobody,
+        name if name == identity && state == "leading" => LeaderEvidence::Itself(Worker::named(body.worker.as_deref())),
+        _ => of_other,
     }
 }
 
-/// The body of `/status/store`.
-#[derive(Deserialize)]
-struct StoredStatus {
-    wait: Option<LockWait>,
-    /// Left out without a wait, and by older versions.
-    lock_flags: Option<String>,
-    candidates: Vec<SidecarCandidate>,
-    candidates_total: Option<u64>,
-    deputy: Option<DeputyBody>,
-    warnings: Vec<String>,
+/// The leader's own time, so that all replicas agree. `since` is when this sidecar first saw the leader. That is when
+/// the term began only if the sidecar was there.
+fn leading_since(body: &StatusBody) -> Option<String> {
+    let LeaderBody { name, identity, since, .. } = &body.summary;
+    let told = body.candidates.iter().find(|it| it.identity == *name).and_then(|it| it.leading_since.as_ref());
+    let earlier = body.recent_terms.get(1);
+    // The list can be older than the term, and then has an earlier term of this leader. Such texts sort by time.
+    let is_of_earlier_term = |told: &&String| {
+        earlier.is_some_and(|it| **told < it.seen_at) && body.recent_terms[1..].iter().any(|it| it.name == *name)
+    };
+    let was_there = name.is_empty() || name == identity || body.recent_terms.len() != 1;
+    told.filter(|told| !is_of_earlier_term(told)).or(since.as_ref().filter(|_| was_there)).cloned()
 }
 
 /// `None`: the sidecar is of a version without this route.
-async fn ask_for_stored(address: &ApiAddress, timeout: Duration) -> Result<Option<StoredStatus>, String> {
+async fn ask_for_stored(address: &ApiAddress, timeout: Duration) -> Result<Option<StoredStatusBody>, String> {
     // With --compat, such a sidecar responds as for `/`, and a release must not wait for that response.
     let answer =
         ask(address, Method::GET, "/status/store?valid_for=0s", timeout).await.map_err(|error| error.to_string())?;
@@ -189,12 +129,12 @@ async fn ask_for_stored(address: &ApiAddress, timeout: Duration) -> Result<Optio
 }
 
 /// The sidecar's own list of candidates can be old, and it does not know whether another leader still renews.
-fn report_with_stored(address: &ApiAddress, mut body: SidecarStatus, stored: StoredStatus) -> StatusReport {
-    let leads = body.name == body.identity;
-    let (namespace, name) = body.election.split_once('/').unwrap_or_default();
+fn report_with_stored(address: &ApiAddress, mut body: StatusBody, stored: StoredStatusBody) -> StatusReport {
+    let leads = body.summary.name == body.summary.identity;
+    let (namespace, name) = body.summary.election.split_once('/').unwrap_or_default();
     let election = ElectionName { namespace: namespace.to_owned(), name: name.to_owned() };
     (body.candidates, body.candidates_total) = (stored.candidates, stored.candidates_total);
-    if !leads && !body.name.is_empty() {
+    if !leads && !body.summary.name.is_empty() {
         body.deputy = stored.deputy;
     }
     let mut report = StatusReport { warnings: stored.warnings, ..report(address, body, LeaderEvidence::Renewing) };
@@ -204,31 +144,7 @@ fn report_with_stored(address: &ApiAddress, mut body: SidecarStatus, stored: Sto
     report
 }
 
-#[derive(Deserialize)]
-struct SidecarCandidate {
-    identity: String,
-    registered_at: Option<String>,
-    leading_since: Option<String>,
-    pod_revision: Option<String>,
-    #[serde(default)]
-    priority: u16,
-    ready: Option<bool>,
-    #[serde(default)]
-    job: bool,
-    #[serde(default)]
-    worker: bool,
-}
-
-#[derive(Deserialize)]
-struct SidecarEndpoint {
-    url: String,
-    #[serde(default)]
-    health: String,
-    failed_operation: Option<String>,
-    failure: Option<String>,
-}
-
-fn report(address: &ApiAddress, body: SidecarStatus, of_other: LeaderEvidence) -> StatusReport {
+fn report(address: &ApiAddress, body: StatusBody, of_other: LeaderEvidence) -> StatusReport {
     // A sidecar reads the list of candidates only now and then, but always knows its own state.
     let gated = [
         NotLeading::NeverLeads,
@@ -239,34 +155,26 @@ fn report(address: &ApiAddress, body: SidecarStatus, of_other: LeaderEvidence) -
         NotLeading::OtherLock("".into()),
     ];
     let gated = gated.map(|why| why.as_str());
-    let contact = body.contact();
-    let leader_is_unknown = body.name.is_empty() && contact.is_some_and(|contact| contact != "connected");
+    let contact = body.summary.contact();
+    let leader_is_unknown = body.summary.name.is_empty() && contact.is_some_and(|contact| contact != "connected");
     let line = match body.not_leading_reason.as_deref() {
         _ if contact == Some("unreachable") => ListState::Past,
-        Some(why) if gated.contains(&why) => ListState::Without(&body.identity),
+        Some(why) if gated.contains(&why) => ListState::Without(&body.summary.identity),
         Some(_) | None => ListState::Current,
     };
-    let evidence = body.evidence(of_other);
+    let evidence = evidence(&body, of_other);
     let notes = notes(&body, line, evidence);
-    let since = body.leading_since();
-    let leader = (!body.name.is_empty()).then_some(body.name);
-    let queue = body.candidates.into_iter().map(|candidate| RegisteredCandidate {
-        identity: candidate.identity,
-        at: candidate.registered_at,
-        pod_revision: candidate.pod_revision,
-        priority: candidate.priority,
-        readiness: Readiness::from_fields(candidate.ready, candidate.job),
-        worker: candidate.worker,
-    });
-    let mut candidates = with_roles(&queue.collect::<Vec<_>>(), leader.as_deref(), line);
+    let since = leading_since(&body);
+    let leader = (!body.summary.name.is_empty()).then_some(body.summary.name);
+    let mut candidates = with_roles(&body.candidates, leader.as_deref(), line);
     // A record keeps dead standbys, and one that lives would take a free lock at once.
     if leader.is_none() && body.candidates_total.is_none() {
-        for other in candidates.iter_mut().filter(|it| it.identity != body.identity) {
+        for other in candidates.iter_mut().filter(|it| it.identity != body.summary.identity) {
             other.role = CandidateRole::Unknown;
         }
     }
     StatusReport {
-        election: body.election,
+        election: body.summary.election,
         lock: body.lock,
         record: body.record,
         since,
@@ -275,17 +183,17 @@ fn report(address: &ApiAddress, body: SidecarStatus, of_other: LeaderEvidence) -
         candidates_total: body.candidates_total,
         leader: leader.map(|identity| ReportedLeader {
             identity,
-            epoch: body.epoch,
-            term: body.term,
+            epoch: body.summary.epoch,
+            term: body.summary.term,
             lease_remaining_s: None,
         }),
         told_by: ReportSource::Sidecar {
             address: address.to_string(),
-            identity: body.identity,
+            identity: body.summary.identity,
             part: body.part,
-            state: body.state,
-            etcd: body.etcd,
-            store: body.store,
+            state: body.summary.state,
+            etcd: body.summary.etcd,
+            store: body.summary.store,
             not_leading: body.not_leading,
         },
         notes,
@@ -302,10 +210,10 @@ fn report(address: &ApiAddress, body: SidecarStatus, of_other: LeaderEvidence) -
     }
 }
 
-fn notes(body: &SidecarStatus, line: ListState<'_>, evidence: LeaderEvidence) -> Vec<String> {
+fn notes(body: &StatusBody, line: ListState<'_>, evidence: LeaderEvidence) -> Vec<String> {
     let mut notes = Vec::new();
     if line == ListState::Past {
-        let store = match (&body.etcd, &body.lock) {
+        let store = match (&body.summary.etcd, &body.lock) {
             (Some(_), _) => "etcd",
             (None, Some(_)) => "the store of the lock",
             (None, None) => "the API server",
@@ -313,12 +221,12 @@ fn notes(body: &SidecarStatus, line: ListState<'_>, evidence: LeaderEvidence) ->
         notes.push(format!("this sidecar gets no usable answer from {store}: this status is from its last contact"));
     }
     if let Some(why) = body.blocked.as_ref().filter(|why| body.not_leading.as_ref() != Some(why)) {
-        notes.push(format!("{} could not lead even with a free lock: {why}", body.identity));
+        notes.push(format!("{} could not lead even with a free lock: {why}", body.summary.identity));
     }
     let waiting = body.candidates.iter().find(|it| it.worker);
     notes.extend(match (evidence, waiting) {
         (LeaderEvidence::Draining, _) => {
-            Some(format!("{} keeps the lock until its work has stopped, within --drain-timeout", body.identity))
+            Some(format!("{} keeps the lock until its work has stopped, within --drain-timeout", body.summary.identity))
         }
         (LeaderEvidence::Itself(Worker::Returned), Some(standby)) => Some(format!(
             "the leader's work has returned, and a worker waits on a standby; if the work will not begin again here, move it \
@@ -334,8 +242,8 @@ fn notes(body: &SidecarStatus, line: ListState<'_>, evidence: LeaderEvidence) ->
 }
 
 /// The problem of an endpoint, if it has one.
-fn endpoint_note(endpoint: &SidecarEndpoint) -> Option<String> {
-    let SidecarEndpoint { url, health, failed_operation, failure } = endpoint;
+fn endpoint_note(endpoint: &EndpointBody) -> Option<String> {
+    let EndpointBody { url, health, failed_operation, failure, .. } = endpoint;
     match health.as_str() {
         "failing" => {
             let operation = failed_operation.as_deref().unwrap_or("unknown");
@@ -376,8 +284,8 @@ mod tests {
                 "identity": "me", "election": "default/web", "state": "standby", "name": "a", "since": "12:30",
                 "candidates": [{"identity": "a", "leading_since": told}], "recent_terms": terms,
             });
-            let body: SidecarStatus = serde_json::from_value(body).expect("it has all fields");
-            assert_eq!(body.leading_since().as_deref(), since, "{told:?} {terms:?}");
+            let body: StatusBody = serde_json::from_value(body).expect("it has all fields");
+            assert_eq!(leading_since(&body).as_deref(), since, "{told:?} {terms:?}");
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The status of an election, from its lock in the store.
 
 use super::report::{ReportedLeader, StatusReport};
-use super::roles::{ListState, RegisteredCandidate, with_roles};
-use crate::api::DeputyBody;
+use super::roles::{ListState, with_roles};
+use crate::api::{CandidateBody, DeputyBody};
 use crate::election::{LeaderEvidence, LockKind, WorkStatus};
 use crate::stores::contract::{LockHolder, LockState, RenewalSign};
 use crate::survey::{StoredLeader, blockage};
@@ -47,7 +47,7 @@ pub fn report(
         LockState::MissingAfterFailover(_) => report.notes.push(AFTER_FAILOVER.to_owned()),
         LockState::Missing => {}
     }
-    let queue: Vec<_> = lock.candidates().iter().map(RegisteredCandidate::of).collect();
+    let queue: Vec<_> = lock.candidates().iter().map(CandidateBody::of).collect();
     report.candidates = with_roles(&queue, leader.map(|leader| leader.identity.as_str()), line);
     (report.leader, report.deputy) = (leader.map(reported), leader.and_then(DeputyBody::stored));
     report.notes.extend(report.work.reason().filter(|_| evidence == LeaderEvidence::Unchecked).map(str::to_owned));

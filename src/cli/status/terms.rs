@@ -2,27 +2,13 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use super::page::{Style, Table};
+use crate::api::TermBody;
 use crate::input::{HumanDuration, printable};
 
-/// An entry of `recent_terms` in `/status`. Older sidecars do not say how a term ended.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default)]
-pub struct SeenTerm {
-    pub name: String,
-    epoch: u64,
-    pub term: i64,
-    pub seen_at: String,
-    ended: Option<String>,
-    leaderless_min_ms: Option<u64>,
-    leaderless_max_ms: Option<u64>,
-}
-
 /// `terms` begins with the newest. `is_held`: that term still has the lock. Such a term alone is no history.
-pub fn table(terms: &[SeenTerm], is_held: bool, style: Style) -> Table {
-    let row = |(index, it): (usize, &SeenTerm)| {
+pub fn table(terms: &[TermBody], is_held: bool, style: Style) -> Table {
+    let row = |(index, it): (usize, &TermBody)| {
         let ended = match it.ended.as_deref() {
             None if index == 0 && is_held => "-".into(),
             None => "unknown".into(),
