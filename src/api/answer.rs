@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::config::Compat;
 use super::info::SidecarInfo;
 use super::validity::AskedValidity;
-use super::version::{AnswerVersion, ProcessNonce};
+use super::version::{ProcessNonce, ResponseVersion};
 use crate::election::{KnownLeader, NotLeading, PublicState, View};
 use crate::ids::Term;
 use crate::named::Named as _;
@@ -21,7 +21,7 @@ pub(super) struct ViewSnapshot<'a> {
     pub(super) view: &'a View,
     pub(super) info: &'a SidecarInfo,
     now: ClockReading,
-    version: AnswerVersion,
+    version: ResponseVersion,
     /// How long the answer is valid. Present only while this candidate leads.
     leading: Option<Leading>,
     /// The known leader. It is this candidate only while this candidate leads.
@@ -49,7 +49,7 @@ impl<'a> ViewSnapshot<'a> {
         // status says that this candidate does not lead.
         let names_itself = |leader: &&KnownLeader| leader.identity == info.identity;
         let leader = view.leader.as_ref().filter(|leader| leading.is_some() || !names_itself(leader));
-        let version = AnswerVersion::of(nonce, view, now);
+        let version = ResponseVersion::of(nonce, view, now);
         Self { view, info, now, version, leading, leader }
     }
 
@@ -67,7 +67,7 @@ impl<'a> ViewSnapshot<'a> {
         Self { version: self.version.for_owner(is_refused), ..self }
     }
 
-    pub(super) fn version(&self) -> AnswerVersion {
+    pub(super) fn version(&self) -> ResponseVersion {
         self.version
     }
 

@@ -1,4 +1,6 @@
-//! One connection: its time limits, and its answers until the socket has taken them.
+//! The state of one HTTP connection: its time limits, and its responses until they have been written to the socket.
+//!
+//! A connection is *detached* while hyper does not serve it, for example during a long poll (see `detached.rs`).
 
 use std::convert::Infallible;
 use std::future::{Pending, pending};
@@ -12,9 +14,9 @@ use super::answer::Leading;
 use super::detached::{Detached, Resumed};
 use super::limits::Limits;
 use super::listener::Peer;
-use super::promises::{AnswerGuard, Promises};
 use super::push_slots::PushSlot;
 use super::shared::Shared;
+use super::valid_responses::{ResponseGuard, ValidResponses};
 use crate::ids::Term;
 use crate::time::Instant;
 
@@ -30,38 +32,38 @@ pub(super) struct Connection {
 #[derive(Debug)]
 struct ConnectionProgress {
     phase: ConnectionPhase,
-    /// When the last complete request was read, or the connection was accepted. Single bytes do not count: a client
-    /// that sends one now and then must not look busy.
+    /// When the last complete request was read, or the connection was accepted. Single bytes do not count, so that a
+    /// client cannot look busy by sending a byte now and then.
     last_request: TimerInstant,
-    /// The number of requests whose complete answer hyper does not have yet.
+    /// The number of requests whose complete response hyper does not have yet.
     open: usize,
-    /// The guards of complete answers that hyper has, but perhaps not yet the socket.
-    unsent: Vec<AnswerGuard>,
-    /// Of the answers that are not sent yet and say "I lead": the term of the oldest.
+    /// The guards of complete responses that hyper has, but may not have written to the socket yet.
+    unsent: Vec<ResponseGuard>,
+    /// The term of the oldest unsent response that says that this sidecar leads.
     leading_term: Option<Term>,
-    /// What takes the connection over from HTTP.
+    /// The long poll, event stream or idle wait that is about to take the connection over from hyper.
     detached: Option<Detached>,
-    /// Whether the socket has taken every answer from before it was detached.
+    /// Whether all earlier responses have been written to the socket, so that `detached` may take over.
     can_detach: bool,
     budget: Budget,
-    /// Set when the next request has already been read once, and has waited since.
-    waited: Option<Resumed>,
+    /// Set when the connection returns from a detached wait, and hyper is about to read the waiting request again.
+    resumed: Option<Resumed>,
 }
 
-/// Which limit a connection counts towards.
+/// Which of the two connection limits a connection counts towards.
 #[derive(Debug)]
 enum Budget {
-    /// The listener's limit.
+    /// The listener's limit for connections that serve plain requests.
     Ordinary { _slot: OrdinarySlot },
-    /// The limit of the process for event streams and waiting polls.
+    /// The process-wide limit for event streams and long polls.
     Push { _slot: PushSlot },
 }
 
-/// The number of ordinary connections of a listener.
+/// Counts a listener's ordinary connections, which are those that serve neither an event stream nor a waiting request.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OrdinaryConnections(Arc<AtomicUsize>);
 
-/// Counts as one ordinary connection until it is dropped.
+/// Counts as one connection in [`OrdinaryConnections`] until it is dropped.
 #[derive(Debug)]
 pub(super) struct OrdinarySlot(OrdinaryConnections);
 
@@ -85,11 +87,11 @@ impl Drop for OrdinarySlot {
 /// What the connection waits for. Each phase has a time limit.
 #[derive(Clone, Copy, Debug)]
 enum ConnectionPhase {
-    /// The first request since the connection was accepted, or the rest of a request.
+    /// The connection waits for its first request, or for the rest of a request.
     Head { since: TimerInstant },
-    /// The answer, until the socket has taken it.
-    Answer { since: TimerInstant },
-    /// The next request.
+    /// The connection waits until a response has been computed and written to the socket.
+    Response { since: TimerInstant },
+    /// The connection waits for the first byte of its next request.
     Idle { since: TimerInstant },
 }
 
@@ -105,7 +107,7 @@ impl Connection {
             detached: None,
             can_detach: false,
             budget: Budget::Ordinary { _slot: slot },
-            waited: None,
+            resumed: None,
         };
         Arc::new(Self { peer, shared, limits, progress: Mutex::new(progress) })
     }
@@ -118,8 +120,8 @@ impl Connection {
         self.limits
     }
 
-    /// When a listener has too many ordinary connections, the lowest is closed: idle ones before those that await an
-    /// answer, and then the one with the oldest request. `None` if this connection is not an ordinary one.
+    /// A listener with too many ordinary connections closes the one with the lowest value: idle connections first, and
+    /// among equals the one with the oldest request. `None` if this connection is not an ordinary one.
     pub(super) fn closing_order(&self) -> Option<(bool, TimerInstant)> {
         let progress = self.progress();
         match progress.budget {
@@ -128,23 +130,24 @@ impl Connection {
         }
     }
 
-    /// A complete request has been read. Call this before anything is read for its answer. `promises` is `None` for an
-    /// answer that promises nothing.
-    pub(super) fn begin(self: &Arc<Self>, promises: Option<&Arc<Promises>>) -> AnswerInProgress {
+    /// Starts the response to a request that has been read completely. Call this before reading the view, because it
+    /// takes the guard. `responses` is `None` if no release of the lock has to wait for the response.
+    pub(super) fn begin(self: &Arc<Self>, responses: Option<&Arc<ValidResponses>>) -> PendingResponse {
         let now = timer_now();
         let mut progress = self.progress();
         progress.phase = match progress.phase {
-            // The time of a request counts from its first byte. If several requests arrive together, it counts from the
-            // first byte of the first one.
-            ConnectionPhase::Head { since } | ConnectionPhase::Answer { since } => ConnectionPhase::Answer { since },
-            ConnectionPhase::Idle { .. } => ConnectionPhase::Answer { since: now },
+            // A request's time limit counts from its first byte. Requests that arrive together share the first one's.
+            ConnectionPhase::Head { since } | ConnectionPhase::Response { since } => {
+                ConnectionPhase::Response { since }
+            }
+            ConnectionPhase::Idle { .. } => ConnectionPhase::Response { since: now },
         };
         progress.last_request = now;
         progress.open += 1;
-        // The connection was to leave HTTP after the last answer, but is not idle.
+        // A new request cancels the plan to detach the connection after the previous response.
         (progress.detached, progress.can_detach) = (None, false);
         drop(progress);
-        AnswerInProgress { connection: Arc::clone(self), guard: promises.map(Promises::guard) }
+        PendingResponse { connection: Arc::clone(self), guard: responses.map(ValidResponses::guard) }
     }
 
     /// Completes when the current phase has exceeded its time limit.
@@ -154,8 +157,7 @@ impl Connection {
             if deadline <= timer_now() {
                 return;
             }
-            // The phase can change during this sleep. So the sleep is never longer than the shortest limit: that is
-            // often enough to see the new deadline in time.
+            // A new phase may bring an earlier deadline, so never sleep for longer than the shortest time limit.
             tokio::time::sleep_until(deadline.min(timer_now() + self.limits.shortest())).await;
         }
     }
@@ -163,12 +165,12 @@ impl Connection {
     fn deadline(&self) -> TimerInstant {
         match self.progress().phase {
             ConnectionPhase::Head { since } => since + self.limits.head,
-            ConnectionPhase::Answer { since } => since + self.limits.request,
+            ConnectionPhase::Response { since } => since + self.limits.request,
             ConnectionPhase::Idle { since } => since + self.limits.idle,
         }
     }
 
-    /// What takes the connection over, once the socket has taken all earlier answers.
+    /// Returns what takes the connection over from hyper, but only once all earlier responses have been written.
     pub(super) fn take_detached(&self) -> Option<Detached> {
         let mut progress = self.progress();
         if !std::mem::take(&mut progress.can_detach) {
@@ -177,19 +179,19 @@ impl Connection {
         progress.detached.take()
     }
 
-    /// The connection is detached from HTTP. From now on it has a slot among the event streams and waiting polls.
+    /// Moves a connection that has just been detached to the limit for event streams and long polls.
     pub(super) fn on_detach(&self, slot: PushSlot) {
         self.flushed();
         self.progress().budget = Budget::Push { _slot: slot };
     }
 
-    /// The connection returns to HTTP, which reads its request again. If the listener's limit allows it, the connection
-    /// is an ordinary one again. Otherwise it does not push out another connection: it keeps its slot and must close
-    /// after its answer. Returns whether it is an ordinary one.
-    pub(super) fn resume(&self, waited: Resumed, ordinary_connections: &OrdinaryConnections) -> bool {
+    /// Returns a detached connection to hyper, which reads the waiting request again. Returns whether the listener has
+    /// room for another ordinary connection. If not, the connection keeps its [`PushSlot`] and must close after the
+    /// response, so that it does not push out another connection.
+    pub(super) fn resume(&self, resumed: Resumed, ordinary_connections: &OrdinaryConnections) -> bool {
         let mut progress = self.progress();
         progress.phase = ConnectionPhase::Head { since: timer_now() };
-        progress.waited = Some(waited);
+        progress.resumed = Some(resumed);
         let has_room = ordinary_connections.count() < self.limits.connections;
         if has_room {
             progress.budget = Budget::Ordinary { _slot: ordinary_connections.take() };
@@ -197,9 +199,9 @@ impl Connection {
         has_room
     }
 
-    /// `Some` if the current request has already been read once, and has waited since.
+    /// Returns the state of the current request if the request is returning from a detached wait.
     pub(super) fn take_resumed(&self) -> Option<Resumed> {
-        self.progress().waited.take()
+        self.progress().resumed.take()
     }
 
     pub(super) fn bytes_arrived(&self) {
@@ -209,10 +211,9 @@ impl Connection {
         }
     }
 
-    /// Whether an answer that says "I lead" is not sent yet and must not be sent any more, because this candidate no
-    /// longer leads that term. There are two possible reasons. The process was stopped between the check and this
-    /// write. Or the client was slow to read: the drain timeout does not wait for such a client, so another candidate
-    /// may have the lock by now.
+    /// Whether an unsent response says that this candidate leads a term that it no longer leads, and so must not be
+    /// sent. This happens if the process was paused after it computed the response, or if the client reads slowly. A
+    /// leader waits for such a client only until the drain timeout, so another candidate may have the lock by now.
     pub(super) fn is_too_late_to_write(&self) -> bool {
         let Some(term) = self.progress().leading_term else { return false };
         let view = self.shared.view();
@@ -220,12 +221,12 @@ impl Connection {
         !leads_it
     }
 
-    /// Sets the term that the next write says this candidate leads. `None` if the write does not say that it leads.
+    /// Sets the term in which the next write says that this candidate leads, or `None` if the write does not say so.
     pub(super) fn set_leading_term(&self, term: Option<Term>) {
         self.progress().leading_term = term;
     }
 
-    /// The socket has taken everything that hyper had to write.
+    /// Call this when hyper has written everything to the socket. Drops the guards of the responses that were sent.
     pub(super) fn flushed(&self) {
         let mut progress = self.progress();
         let sent = std::mem::take(&mut progress.unsent);
@@ -236,7 +237,7 @@ impl Connection {
         };
         if progress.open == 0 {
             progress.leading_term = None;
-            if let ConnectionPhase::Answer { .. } = progress.phase {
+            if let ConnectionPhase::Response { .. } = progress.phase {
                 progress.phase = ConnectionPhase::Idle { since: timer_now() };
             }
         }
@@ -250,42 +251,42 @@ impl Connection {
     }
 }
 
-/// An answer, from the moment when its request was read until hyper has the complete answer.
+/// A response from the moment when its request has been read until hyper has the complete response.
 #[derive(Debug)]
-pub(super) struct AnswerInProgress {
+pub(super) struct PendingResponse {
     connection: Arc<Connection>,
-    guard: Option<AnswerGuard>,
+    guard: Option<ResponseGuard>,
 }
 
-impl AnswerInProgress {
+impl PendingResponse {
     pub(super) fn peer(&self) -> Peer {
         self.connection.peer
     }
 
-    /// The answer says that this candidate leads `term`. Clients may rely on it until `promised`. It must not be sent
-    /// when the candidate no longer leads that term. Call this before the answer is returned.
-    pub(super) fn record_leading_answer(&self, promised: Instant, term: Term) {
+    /// Records that the response says that this candidate leads `term`, and that clients may rely on it until `expiry`.
+    /// The response is not sent if the candidate stops leading that term. Call this before returning the response.
+    pub(super) fn record_leading(&self, expiry: Instant, term: Term) {
         if let Some(guard) = &self.guard {
-            guard.promise(promised);
+            guard.record_expiry(expiry);
         }
-        // If several answers are not sent yet, the first one has the oldest term.
+        // If several responses are unsent, the first one has the oldest term.
         self.connection.progress().leading_term.get_or_insert(term);
     }
 
-    /// `detached` takes the connection over as soon as the socket has taken all earlier answers. This never completes:
-    /// the caller is dropped with the rest of HTTP, and its guard with it.
+    /// Lets `detached` take the connection over as soon as all earlier responses have been written. The returned future
+    /// never completes: the calling handler and its guard are dropped together with hyper's state.
     pub(super) fn detach(&self, detached: Detached) -> Pending<Infallible> {
         self.connection.progress().detached = Some(detached);
         pending()
     }
 
-    /// The connection leaves HTTP as soon as the socket has taken this answer, unless the next request comes first.
+    /// Detaches the connection from hyper once this response has been written, unless the next request comes first.
     pub(super) fn detach_afterwards(&self) {
         self.connection.progress().detached = Some(Detached::Idle);
     }
 }
 
-impl Drop for AnswerInProgress {
+impl Drop for PendingResponse {
     fn drop(&mut self) {
         let mut progress = self.connection.progress();
         progress.open -= 1;
@@ -293,12 +294,12 @@ impl Drop for AnswerInProgress {
     }
 }
 
-pub(super) type AnswerExtension = Extension<Arc<AnswerInProgress>>;
+pub(super) type PendingExtension = Extension<Arc<PendingResponse>>;
 
-/// Records the promise of an answer. Call this before the answer is returned.
-pub(super) fn record_promise(answer: &AnswerInProgress, leading: Option<Leading>) {
+/// If the response says that this candidate leads, makes a release wait for its expiry. Call this before returning it.
+pub(super) fn record_validity(pending: &PendingResponse, leading: Option<Leading>) {
     if let Some(leading) = leading {
-        answer.record_leading_answer(leading.promised, leading.term);
+        pending.record_leading(leading.promised, leading.term);
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! They have their own limit, apart from the ordinary connections. So a thousand of them never close the connection of
 //! an ordinary poll. While HTTP does not serve it, a connection has no buffers of hyper and no time limit for its
-//! request. It also holds no [`AnswerGuard`](super::AnswerGuard), so that no release waits for a connection that may
+//! request. It also holds no [`ResponseGuard`](super::ResponseGuard), so that no release waits for a connection that may
 //! wait for minutes.
 
 use std::fmt;
@@ -19,7 +19,7 @@ use super::owner_request::OwnerRequest;
 use super::push_slots::PushSlot;
 use super::shared::Shared;
 use super::validity::AskedValidity;
-use super::version::AnswerVersion;
+use super::version::ResponseVersion;
 
 /// What takes a connection over from HTTP.
 #[derive(Debug)]
@@ -53,7 +53,7 @@ pub(super) struct ResumedPoll {
 #[derive(Debug)]
 pub(super) struct WaitingPoll {
     pub(super) shared: Arc<Shared>,
-    pub(super) seen: AnswerVersion,
+    pub(super) seen: ResponseVersion,
     pub(super) max_wait: Duration,
     pub(super) method: Method,
     pub(super) keeps_alive: bool,
@@ -74,7 +74,7 @@ impl WaitingPoll {
         shared: &Arc<Shared>,
         request: &Request<B>,
         waited: ResumedPoll,
-        seen: AnswerVersion,
+        seen: ResponseVersion,
         max_wait: Duration,
     ) -> Self {
         let keeps_alive = keeps_alive(request);

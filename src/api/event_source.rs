@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::answer::{Leading, ViewSnapshot};
 use super::shared::Shared;
 use super::validity::AskedValidity;
-use super::version::AnswerVersion;
+use super::version::ResponseVersion;
 use crate::ids::Term;
 use crate::timestamps::timestamp;
 
@@ -41,7 +41,7 @@ pub(super) struct Events {
     /// It limits the promise of each event.
     pub(super) asked: AskedValidity,
     /// The version that was sent last.
-    pub(super) sent_version: Option<AnswerVersion>,
+    pub(super) sent_version: Option<ResponseVersion>,
     pub(super) heartbeat: &'static [u8],
     /// Whether to send a heartbeat if there is no new version. It is true at first, so that the client gets the status
     /// line and the headers.
@@ -56,7 +56,7 @@ pub(super) struct Events {
 pub(super) struct Outgoing {
     pub(super) bytes: Vec<u8>,
     pub(super) sent: usize,
-    pub(super) version: AnswerVersion,
+    pub(super) version: ResponseVersion,
     /// The term that this candidate leads, if the event says that it leads.
     pub(super) term: Option<Term>,
 }

@@ -2,8 +2,8 @@
 //! telemetry (`/livez`, `/readyz`, `/metrics`), each on its own listeners.
 //!
 //! Every answer is computed at the time of its request, from the view that the driver has published and the clock. The
-//! promise of an answer is recorded in [`Promises`] before the answer is sent. The number of connections is limited,
-//! and so are the time and the memory of each connection: see [`Limits`].
+//! promise of an answer is recorded in [`ValidResponses`] before the answer is sent. The number of connections is
+//! limited, and so are the time and the memory of each connection: see [`Limits`].
 //!
 //! Imports point down this list:
 //! 1. `server` accepts connections and serves HTTP. `waiting` and `event_stream` serve a connection that has left HTTP.
@@ -13,7 +13,7 @@
 
 mod answer;
 mod browser;
-mod cached_answer;
+mod cached_response;
 mod change_notifier;
 mod clock;
 mod config;
@@ -27,7 +27,6 @@ mod job_requests;
 mod limits;
 mod listener;
 mod owner_request;
-mod promises;
 mod push_slots;
 mod query;
 mod refusal;
@@ -40,6 +39,7 @@ mod shared;
 mod status;
 mod stopped_write;
 mod term_headers;
+mod valid_responses;
 mod validity;
 mod version;
 mod waiting;
@@ -56,7 +56,6 @@ pub use self::info::SidecarInfo;
 pub use self::limits::{Limits, REQUEST_HEAD_BYTES_MAX};
 use self::listener::Listener;
 pub use self::listener::{listen_on, try_address};
-pub use self::promises::{AnswerGuard, Promises, ReleaseHold};
 pub use self::push_slots::{PUSH_SLOTS_MAX, raise_open_file_limit};
 pub use self::rollout_probe::RolloutProbe;
 pub use self::routes::once::follow_jobs;
@@ -67,6 +66,7 @@ pub use self::server::BoundServer;
 pub use self::shared::{Shared, StoreClients};
 pub(crate) use self::status::{CandidateBody, DeputyBody, EndpointBody, StatusBody, StoredStatusBody, TermBody};
 pub use self::stopped_write::install_sigcont_handler;
+pub use self::valid_responses::{ReleaseHold, ResponseGuard, ValidResponses};
 pub use self::workers::SharedWorkers;
 
 /// The local API, for the application next to this sidecar. `docs/openapi.yaml` describes it.
@@ -92,7 +92,7 @@ impl LocalApi {
         if listeners.is_empty() {
             return Err(HttpError::NoAddress);
         }
-        Ok(BoundServer { listeners, routes: local_api::routes, makes_promises: true, limits: Self::LIMITS })
+        Ok(BoundServer { listeners, routes: local_api::routes, is_local_api: true, limits: Self::LIMITS })
     }
 }
 
@@ -110,6 +110,6 @@ impl Telemetry {
     /// When the address cannot be bound.
     pub async fn bind(address: SocketAddr) -> Result<BoundServer, HttpError> {
         let listeners = vec![Listener::tcp(address, "--telemetry").await?];
-        Ok(BoundServer { listeners, routes: probes::routes, makes_promises: false, limits: Self::LIMITS })
+        Ok(BoundServer { listeners, routes: probes::routes, is_local_api: false, limits: Self::LIMITS })
     }
 }

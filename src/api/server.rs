@@ -21,7 +21,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tower::Service;
 
 use super::change_notifier::notify_of_changes;
-use super::connection::{AnswerInProgress, Connection, OrdinaryConnections};
+use super::connection::{Connection, OrdinaryConnections, PendingResponse};
 use super::detached::{Detached, Resumed, keeps_alive};
 use super::error::HttpError;
 use super::limits::{Limits, REQUEST_HEAD_BYTES_MAX};
@@ -51,7 +51,7 @@ pub struct BoundServer {
     pub(super) listeners: Vec<Listener>,
     pub(super) routes: fn(Arc<Shared>) -> Router,
     /// Whether its answers may say that this candidate leads. If not, a release of the lock does not wait for them.
-    pub(super) makes_promises: bool,
+    pub(super) is_local_api: bool,
     pub(super) limits: Limits,
 }
 
@@ -84,18 +84,18 @@ impl BoundServer {
     /// Serves until the future is dropped, which closes every connection. Completes only when one of its tasks has
     /// ended, which is a bug.
     pub fn serve(self, shared: Arc<Shared>) -> impl Future<Output = HttpError> + Send + 'static {
-        let Self { listeners, routes, makes_promises, limits } = self;
+        let Self { listeners, routes, is_local_api, limits } = self;
         async move {
             let mut tasks = JoinSet::new();
             let mut names = Vec::with_capacity(listeners.len() + 1);
-            if makes_promises {
+            if is_local_api {
                 let notifier = tasks.spawn(notify_of_changes(Arc::clone(&shared)));
                 names.push((notifier.id(), "the task that watches for changes".to_owned()));
             }
             for listener in listeners {
                 let name = format!("the listener on {listener}");
                 let router = routes(Arc::clone(&shared));
-                let server = Server { router, shared: Arc::clone(&shared), makes_promises, limits };
+                let server = Server { router, shared: Arc::clone(&shared), is_local_api, limits };
                 let task = tasks.spawn(server.accept_all(listener));
                 names.push((task.id(), name));
             }
@@ -115,7 +115,7 @@ impl BoundServer {
 struct Server {
     router: Router,
     shared: Arc<Shared>,
-    makes_promises: bool,
+    is_local_api: bool,
     limits: Limits,
 }
 
@@ -235,7 +235,7 @@ async fn serve_http(io: WatchedStream, handler: Arc<RequestHandler>) -> Option<D
         .writev(false)
         // hyper counts the idle time between requests as reading. `Connection::overdue` has a separate limit for it.
         .header_read_timeout(None)
-        .serve_connection(TokioIo::new(io), service_fn(move |request| handler.answer(request)));
+        .serve_connection(TokioIo::new(io), service_fn(move |request| handler.respond(request)));
     let served = poll_fn(|cx| match Pin::new(&mut http).poll(cx) {
         Poll::Ready(ended) => Poll::Ready(Err(ended)),
         Poll::Pending => connection.take_detached().map_or(Poll::Pending, |detached| Poll::Ready(Ok(detached))),
@@ -295,17 +295,17 @@ impl RequestHandler {
         self.ordinary_connections.count() > BUFFERED_CONNECTIONS_MAX
     }
 
-    fn answer(
+    fn respond(
         &self,
         mut request: Request<Incoming>,
     ) -> impl Future<Output = Result<Response<CountedBody>, Infallible>> + use<> {
-        let Server { router, shared, makes_promises, .. } = &self.server;
+        let Server { router, shared, is_local_api, .. } = &self.server;
         // `begin` takes the guard of the answer. It must run before any code reads the view.
         let path = RequestPath::of(request.uri().path());
         // A request about a job or a lock waits for the store, and its answer does not say who leads. So no release
         // waits for it.
-        let promises = (*makes_promises && !path.waits_for_the_store()).then(|| shared.promises());
-        let answer = Arc::new(self.connection.begin(promises));
+        let responses = (*is_local_api && !path.waits_for_the_store()).then(|| shared.valid_responses());
+        let pending = Arc::new(self.connection.begin(responses));
         let taken = match self.connection.take_resumed() {
             Some(Resumed::Take(response)) => Some(response),
             Some(Resumed::Poll(waited)) => {
@@ -324,14 +324,14 @@ impl RequestHandler {
             && let Err(refusal) = refuse_other_sites(request.headers())
         {
             Answered::Now(refusal.into_response())
-        } else if *makes_promises && request.method() == Method::GET && request.uri().path() == "/leader" {
-            match leader::poll(shared, &answer, &request) {
+        } else if *is_local_api && request.method() == Method::GET && request.uri().path() == "/leader" {
+            match leader::poll(shared, &pending, &request) {
                 Ok(Polled::Now(response)) => Answered::Now(response),
                 Ok(Polled::Waits(detached)) => Answered::AfterWait(detached),
                 Err(refusal) => Answered::Now(refusal.into_response()),
             }
         } else {
-            request.extensions_mut().insert(Arc::clone(&answer));
+            request.extensions_mut().insert(Arc::clone(&pending));
             request.extensions_mut().insert(self.connection.peer());
             Answered::ByRoute(router.clone().call(request))
         };
@@ -345,9 +345,9 @@ impl RequestHandler {
             // The buffer grows to the size of an answer, and never shrinks.
             let is_large = response.body().size_hint().lower() > REQUEST_HEAD_BYTES_MAX as u64;
             if goes_on && (is_crowded || is_large) {
-                answer.detach_afterwards();
+                pending.detach_afterwards();
             }
-            Ok(finish(response, path, &shared, answer))
+            Ok(finish(response, path, &shared, pending))
         }
     }
 }
@@ -363,9 +363,9 @@ fn finish(
     mut response: Response<Body>,
     path: RequestPath,
     shared: &Shared,
-    answer: Arc<AnswerInProgress>,
+    pending: Arc<PendingResponse>,
 ) -> Response<CountedBody> {
     shared.metrics.count_request(path, response.status());
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response.map(|body| CountedBody::new(body, answer))
+    response.map(|body| CountedBody::new(body, pending))
 }

@@ -1,4 +1,4 @@
-//! What all requests share, and what the driver reports to them.
+//! The state that all HTTP handlers share, including the election's published view.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,15 +7,15 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 use super::answer::ViewSnapshot;
-use super::cached_answer::CachedAnswer;
+use super::cached_response::CachedResponse;
 use super::clock::Clock;
 use super::info::SidecarInfo;
 use super::job_requests::JobRequests;
-use super::promises::{Promises, ReleaseHold};
 use super::push_slots::PushSlots;
 use super::rollout_probe::RolloutProbe;
 use super::running_jobs::RunningJobs;
-use super::version::{AnswerVersion, ProcessNonce};
+use super::valid_responses::{ReleaseHold, ValidResponses};
+use super::version::{ProcessNonce, ResponseVersion};
 use super::workers::SharedWorkers;
 use crate::election::{Event, NotLeading, View};
 use crate::jobs::Jobs;
@@ -24,29 +24,29 @@ use crate::survey::StoreReader;
 use crate::telemetry::metrics::Metrics;
 use crate::time::{ClockReading, Instant};
 
-/// The driver's loop turns at least once a second. After ten missed turns in a row the driver is stuck.
+/// The driver's loop turns at least once a second, so it counts as stuck after ten missed turns in a row.
 const DRIVER_STUCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What requests use to reach the store. None of them shares a connection with the election.
+/// The clients with which HTTP handlers reach the store. None of them shares a connection with the election.
 #[derive(Debug)]
 pub struct StoreClients {
-    /// For `/once`.
+    /// Serves `/once`, the scheduled jobs.
     pub jobs: Jobs,
-    /// For `/locks` and `/shards`.
+    /// Serves `/locks` and `/shards`.
     pub locks: LockClient,
-    /// For `/status/store`.
+    /// Reads the leader lock for `/status/store`.
     pub reader: Arc<StoreReader>,
 }
 
-/// What the listeners share. One per process.
+/// The state that the handlers of all listeners share. There is one per process.
 #[derive(Debug)]
 pub struct Shared {
     clock: Clock,
     view: watch::Receiver<Arc<View>>,
     pub(super) commands: mpsc::Sender<Event>,
-    /// The number of the last request for a handover. The request holds the lock until it has its answer.
+    /// The number of the last request for a switchover. A request holds this mutex until it has its result.
     pub(super) last_handover: tokio::sync::Mutex<u64>,
-    promises: Arc<Promises>,
+    valid_responses: Arc<ValidResponses>,
     workers: Arc<SharedWorkers>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) jobs: Arc<Jobs>,
@@ -56,22 +56,21 @@ pub struct Shared {
     pub(super) reader: Arc<StoreReader>,
     pub(super) info: SidecarInfo,
     /// The time of the driver's last turn, in nanoseconds on the boot clock.
-    heartbeat: AtomicU64,
+    last_turn: AtomicU64,
     ready: AtomicBool,
     has_reported_owner: AtomicBool,
     rollout_probe: RolloutProbe,
     nonce: ProcessNonce,
-    /// Notifies when the version changes. It carries no value, so that no receiver uses an outdated one.
+    /// Notifies when the version of `/leader` changes. It carries no value, so that no receiver uses an outdated one.
     changes: watch::Sender<()>,
-    /// The slots for event streams and waiting polls.
     pub(super) push_slots: PushSlots,
-    /// The last answers of `/leader`, for reuse: to a client that may not act, and to any other.
-    cached_answers: [Mutex<Option<Arc<CachedAnswer>>>; 2],
+    /// The last 503 (at index 0) and the last 200 (at index 1) of `/leader`, for reuse.
+    cached_responses: [Mutex<Option<Arc<CachedResponse>>>; 2],
 }
 
 impl Shared {
-    /// The driver publishes through `view`. `commands` is the driver's bounded queue of events from outside. `clock` is
-    /// [`crate::clock::now`] outside of tests.
+    /// `view` receives the driver's views, and `commands` is the bounded queue in which handlers send events to the
+    /// driver. `clock` is [`crate::clock::now`] outside of tests.
     #[must_use]
     pub fn new(
         info: SidecarInfo,
@@ -86,17 +85,17 @@ impl Shared {
             view,
             commands,
             last_handover: tokio::sync::Mutex::new(0),
-            promises: Promises::new(clock),
+            valid_responses: ValidResponses::new(clock),
             workers: SharedWorkers::new(clock),
             info,
-            heartbeat: AtomicU64::new(clock().boot.nanos()),
+            last_turn: AtomicU64::new(clock().boot.nanos()),
             ready: AtomicBool::new(false),
             has_reported_owner: AtomicBool::new(false),
             rollout_probe: RolloutProbe::default(),
             nonce: ProcessNonce::random(),
             changes: watch::Sender::new(()),
             push_slots: PushSlots::new(Arc::clone(&metrics)),
-            cached_answers: Default::default(),
+            cached_responses: Default::default(),
             metrics,
             jobs: Arc::new(jobs),
             job_requests: JobRequests::default(),
@@ -106,53 +105,53 @@ impl Shared {
         })
     }
 
-    /// If the driver's queue is full, the next request tries again.
+    /// Tells the candidate once that a request has named an owner. If the queue is full, the next request tries again.
     pub(super) fn report_first_owner(&self) {
         if !self.has_reported_owner.load(Ordering::Relaxed) {
             self.has_reported_owner.store(self.commands.try_send(Event::OwnerAsked).is_ok(), Ordering::Relaxed);
         }
     }
 
-    /// The promises of the answers given through the local API.
+    /// Tracks the local API's 200 responses that are still valid, which a release of the lock must wait for.
     #[must_use]
-    pub fn promises(&self) -> &Arc<Promises> {
-        &self.promises
+    pub fn valid_responses(&self) -> &Arc<ValidResponses> {
+        &self.valid_responses
     }
 
-    /// What the requests of owners show about the application's workers.
+    /// Tracks from the requests with `?owner=ID` whether the application is doing the leader's work.
     #[must_use]
     pub const fn workers(&self) -> &Arc<SharedWorkers> {
         &self.workers
     }
 
-    /// The runs that were begun or renewed through the local API.
+    /// The runs of scheduled jobs that were begun or renewed through the local API.
     #[must_use]
     pub const fn running_jobs(&self) -> &RunningJobs {
         &self.running_jobs
     }
 
-    /// Whether a job runs or an owner acts. A stop waits for both.
+    /// Whether a job is running or an owner may still act as the leader. A stop of the sidecar waits for both.
     #[must_use]
     pub fn has_unfinished_work(&self) -> bool {
-        self.running_jobs.any() || self.promises.promised_to_owner().is_some()
+        self.running_jobs.any() || self.valid_responses.owner_expiry().is_some()
     }
 
-    /// `Some` if this candidate leads now. A voluntary release of the lock then waits until the hold is dropped, but
-    /// for at most `--answer-validity` after standing down.
+    /// Returns a hold if this candidate leads now. A voluntary release of the lock then waits until the hold is
+    /// dropped, but for at most `--answer-validity` after stepping down.
     #[must_use]
     pub fn hold_release(&self) -> Option<ReleaseHold> {
-        let guard = self.promises.guard();
+        let guard = self.valid_responses.guard();
         let view = self.view();
         view.leads(self.now()).then(|| guard.hold(self.info.timings.answer_validity()))
     }
 
-    /// Call this at every turn of the driver's loop, which turns at least once a second.
-    pub fn heartbeat(&self) {
-        self.heartbeat.store(self.now().boot.nanos(), Ordering::Relaxed);
+    /// Shows `/livez` that the driver is not stuck. Call this at every turn of the driver's loop.
+    pub fn record_turn(&self) {
+        self.last_turn.store(self.now().boot.nanos(), Ordering::Relaxed);
     }
 
-    /// The listeners are up and the driver runs: `/readyz` answers 200 from now on.
-    pub fn ready(&self) {
+    /// Makes `/readyz` respond with 200 from now on. Call this when the listeners are up and the driver runs.
+    pub fn mark_ready(&self) {
         self.ready.store(true, Ordering::Relaxed);
     }
 
@@ -168,17 +167,18 @@ impl Shared {
 
     /// How long ago the driver's last turn was. `None` if the driver is not stuck.
     pub(super) fn driver_stuck_for(&self) -> Option<Duration> {
-        let last = Instant::from_nanos(self.heartbeat.load(Ordering::Relaxed));
+        let last = Instant::from_nanos(self.last_turn.load(Ordering::Relaxed));
         let silent = self.now().boot.since(last);
         (silent > DRIVER_STUCK_TIMEOUT).then_some(silent)
     }
 
-    /// The view that is published now. A request must take its guard before it calls this.
+    /// The latest published view. A request must take its `ResponseGuard` before it calls this.
     pub(super) fn view(&self) -> Arc<View> {
         Arc::clone(&self.view.borrow())
     }
 
-    /// Why nothing may begin here now, in one sentence: a second lock, or a reason not to lead that `forbids` it.
+    /// Explains in one sentence why no job or named lock may be granted now: other replicas may be using another leader
+    /// lock, or this candidate does not lead for a reason for which `forbids` returns true.
     pub(super) fn obstacle(&self, forbids: fn(&NotLeading) -> bool) -> Option<String> {
         let view = self.view();
         Some(view.second_lock.as_ref().or(view.not_leading.as_ref().filter(|why| forbids(why)))?.sentence())
@@ -195,32 +195,32 @@ impl Shared {
         ViewSnapshot::new(view, &self.info, self.nonce, self.now())
     }
 
-    /// The answer of `/leader` for this view at this moment. Reuses the last one if it still holds.
-    pub(super) fn cached_answer(
+    /// The response of `/leader` for `view` at the time of `snapshot`. Reuses the last response if it is still correct.
+    pub(super) fn cached_response(
         &self,
         view: &Arc<View>,
         snapshot: &ViewSnapshot<'_>,
         may_act: bool,
-    ) -> Arc<CachedAnswer> {
-        // The answer is replaced in one step, so it is complete even if the mutex is poisoned.
-        let mut last = self.cached_answers[usize::from(may_act)].lock().unwrap_or_else(PoisonError::into_inner);
+    ) -> Arc<CachedResponse> {
+        // The cached response is replaced in one step, so it is complete even if the mutex is poisoned.
+        let mut last = self.cached_responses[usize::from(may_act)].lock().unwrap_or_else(PoisonError::into_inner);
         match &*last {
             Some(cached) if cached.matches(view, snapshot) => Arc::clone(cached),
-            Some(_) | None => Arc::clone(last.insert(Arc::new(CachedAnswer::render(view, snapshot, may_act)))),
+            Some(_) | None => Arc::clone(last.insert(Arc::new(CachedResponse::render(view, snapshot, may_act)))),
         }
     }
 
-    /// The version of the answer that `/leader` would give now. Use it only for comparisons: without a guard no answer
-    /// may be built from it.
-    pub(super) fn version(&self) -> AnswerVersion {
-        AnswerVersion::of(self.nonce, &self.view.borrow(), self.now())
+    /// The version of the response that `/leader` would give now. Use the version only for comparisons, because
+    /// building a response requires a guard.
+    pub(super) fn version(&self) -> ResponseVersion {
+        ResponseVersion::of(self.nonce, &self.view.borrow(), self.now())
     }
 
-    /// [`Self::version`] as this owner sees it, and for how long at most another owner acts.
-    pub(super) fn version_for(&self, owner: Option<&Owner>) -> (AnswerVersion, Option<Duration>) {
+    /// Returns [`Self::version`] as `owner` sees it, and for how long `owner` is refused because another owner acts.
+    pub(super) fn version_for(&self, owner: Option<&Owner>) -> (ResponseVersion, Option<Duration>) {
         let refused_for = owner.and_then(|owner| {
             let now = self.now().boot;
-            self.promises.refuses(owner, now).map(|until| until.since(now))
+            self.valid_responses.refuses(owner, now).map(|until| until.since(now))
         });
         (self.version().for_owner(refused_for.is_some()), refused_for)
     }
@@ -234,7 +234,7 @@ impl Shared {
         self.changes.send_replace(());
     }
 
-    /// Reads the clock with which answers are computed.
+    /// Reads the clock with which responses are computed.
     #[must_use]
     pub fn now(&self) -> ClockReading {
         (self.clock)()

@@ -23,7 +23,7 @@ impl ProcessNonce {
 /// Answers with the same version differ only in how long they are valid. Clients may only compare versions for
 /// equality.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct AnswerVersion {
+pub(super) struct ResponseVersion {
     nonce: ProcessNonce,
     changes: u64,
     /// `until` has passed, and the driver has not published that yet.
@@ -32,7 +32,7 @@ pub(super) struct AnswerVersion {
     is_refused: bool,
 }
 
-impl AnswerVersion {
+impl ResponseVersion {
     pub(super) fn of(nonce: ProcessNonce, view: &View, now: ClockReading) -> Self {
         let expired = view.lead.is_some() && !view.leads(now);
         Self { nonce, changes: view.answer_version, expired, is_refused: false }
@@ -55,7 +55,7 @@ impl AnswerVersion {
     }
 }
 
-impl fmt::Display for AnswerVersion {
+impl fmt::Display for ResponseVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let flags = u8::from(self.expired) + 2 * u8::from(self.is_refused);
         write!(f, "{:016x}-{}-{flags}", self.nonce.0, self.changes)

@@ -31,7 +31,7 @@ impl WaitingPoll {
     /// `later` has the bytes after the request that have already been read.
     pub(super) async fn run(self, io: &mut WatchedStream, mut later: Vec<u8>) -> Option<FinishedWait> {
         let Self { shared, seen, max_wait, method, keeps_alive, waited } = self;
-        let (mut changes, mut owner_changes) = (shared.changes(), shared.promises().owner_changes());
+        let (mut changes, mut owner_changes) = (shared.changes(), shared.valid_responses().owner_changes());
         let owner = waited.of_owner.as_ref().map(|request| &request.owner);
         let _open = owner.map(|owner| shared.workers().open_poll(owner));
         let mut over = std::pin::pin!(tokio::time::sleep(max_wait));

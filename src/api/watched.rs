@@ -10,20 +10,20 @@ use axum::body::{Body, Bytes, HttpBody};
 use hyper::body::{Frame, SizeHint};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::connection::{AnswerInProgress, Connection};
+use super::connection::{Connection, PendingResponse};
 use super::listener::Stream;
 use super::stopped_write::StoppableWrite;
 
-/// A body that ends its [`AnswerInProgress`] when hyper has taken all of it.
+/// A body that ends its [`PendingResponse`] when hyper has taken all of it.
 #[derive(Debug)]
 pub(super) struct CountedBody {
     body: Body,
-    _answer: Arc<AnswerInProgress>,
+    _pending: Arc<PendingResponse>,
 }
 
 impl CountedBody {
-    pub(super) fn new(body: Body, answer: Arc<AnswerInProgress>) -> Self {
-        Self { body, _answer: answer }
+    pub(super) fn new(body: Body, pending: Arc<PendingResponse>) -> Self {
+        Self { body, _pending: pending }
     }
 }
 

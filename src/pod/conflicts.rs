@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tracing::info;
 
-use super::Contender;
+use super::CandidateInfo;
 use super::metadata::PodMetadata;
 use super::pods::{PodSearch, Pods};
 use super::revision::TemplateRevision;
@@ -37,7 +37,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 
 /// What is remembered between two looks.
 pub(super) struct Conflicts {
-    pub(super) me: Contender,
+    pub(super) me: CandidateInfo,
     /// The revisions whose leader has shown a conflict. Each of their pods can be the next leader, so all of them count.
     /// A revision is forgotten with its last pod.
     revisions: Vec<(TemplateRevision, ConflictCause)>,
@@ -70,7 +70,7 @@ impl Standing<'_> {
 }
 
 impl Conflicts {
-    pub(super) const fn new(me: Contender) -> Self {
+    pub(super) const fn new(me: CandidateInfo) -> Self {
         Self { me, revisions: Vec::new(), failover_began: None, highest_term: None }
     }
 
@@ -121,7 +121,7 @@ impl Conflicts {
         for (mut search, workload) in searches {
             while let Some(pod) = pods.next(&mut search).await? {
                 if workload.is_none_or(|it| it.shares_workload(pod.revision.as_ref())) {
-                    self.highest_term = self.highest_term.max(pod.stamp);
+                    self.highest_term = self.highest_term.max(pod.seen_term);
                     // A move to another lock raises the epoch, so its rollback lowers it.
                     let higher_epoch = standing.own.higher_epoch_of(&pod, self.me.epoch);
                     if let Some(epoch) = higher_epoch.filter(|_| standing.gives_way_to(&pod, pod.leads(&labels))) {
@@ -186,7 +186,7 @@ impl Conflicts {
         of_others: &[PodMetadata],
     ) {
         let view = self.me.views.borrow();
-        if own.stamp.is_none()
+        if own.seen_term.is_none()
             && of_own_revision.iter().any(|pod| shows_term_of(&view, pod, is_named_after_pod(&self.me, own, pod)))
         {
             let keeps = |(revision, cause): &(TemplateRevision, ConflictCause)| {
@@ -205,7 +205,7 @@ impl Conflicts {
         while let Some((revision, cause)) = self.revisions.last() {
             let (mut search, mut conflict) = (PodSearch::in_election(pods.labels(), &revision.same()), None);
             while let Some(pod) = pods.next(&mut search).await? {
-                self.highest_term = self.highest_term.max(pod.stamp);
+                self.highest_term = self.highest_term.max(pod.seen_term);
                 if conflict.is_none()
                     && standing.gives_way_to(&pod, true)
                     && pods.summary(&pod).await?.is_some_and(|it| !it.is_lost())
@@ -229,7 +229,7 @@ impl Conflicts {
         standing: &Standing<'_>,
         revision: &TemplateRevision,
     ) -> Result<bool, ApiFault> {
-        let knows_leader = standing.own.stamp.is_some() || !self.me.views.borrow().recent_terms.is_empty();
+        let knows_leader = standing.own.seen_term.is_some() || !self.me.views.borrow().recent_terms.is_empty();
         if knows_leader || standing.has_joined {
             return Ok(false);
         }
@@ -238,7 +238,7 @@ impl Conflicts {
         let is_of_workload = |pod: &PodMetadata| revision.shares_workload(pod.revision.as_ref());
         let (mut search, mut have_led, mut is_draining) = (others(), false, false);
         while !is_draining && let Some(pod) = pods.next(&mut search).await? {
-            if is_of_workload(&pod) && pod.stamp.is_some() {
+            if is_of_workload(&pod) && pod.seen_term.is_some() {
                 have_led = true;
                 is_draining = pod.ends_by.is_some()
                     && standing.gives_way_to(&pod, true)
@@ -261,7 +261,7 @@ impl Conflicts {
 /// Whether this is the first pod of a stopped rollout. It may stay for days, so it must not keep the replacements of the good
 /// pods from leading. It gives way to them instead, because it has not joined.
 async fn is_stuck(pods: &mut Pods, pod: &PodMetadata) -> Result<bool, ApiFault> {
-    if pod.stamp.is_some() || pod.ends_by.is_some() {
+    if pod.seen_term.is_some() || pod.ends_by.is_some() {
         return Ok(false);
     }
     let held_since = pods.summary(pod).await?.and_then(|it| it.held_since());
@@ -302,7 +302,7 @@ fn reads_lock(view: &View) -> bool {
 }
 
 /// Whether the sidecar of `other` can be expected to have the name of its pod.
-fn is_named_after_pod(me: &Contender, own: &PodMetadata, other: &PodMetadata) -> bool {
+fn is_named_after_pod(me: &CandidateInfo, own: &PodMetadata, other: &PodMetadata) -> bool {
     me.identity.as_str() == own.name
         && own.revision.as_ref().is_some_and(|it| it.shares_workload(other.revision.as_ref()))
 }
@@ -311,7 +311,7 @@ fn is_named_after_pod(me: &Contender, own: &PodMetadata, other: &PodMetadata) ->
 /// and a pod has none after a change of its annotation's key.
 fn shows_term_of(view: &View, pod: &PodMetadata, is_named_after_pod: bool) -> bool {
     view.recent_terms.iter().any(|RecentTerm { leader, .. }| {
-        let is_same_term = pod.stamp.map(|stamp| stamp.token == leader.term.token);
+        let is_same_term = pod.seen_term.map(|seen| seen.token == leader.term.token);
         if leader.identity.as_str() == pod.name {
             is_same_term != Some(false) || leader.term.token == Revision(0)
         } else {

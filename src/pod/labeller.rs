@@ -1,8 +1,9 @@
-//! Keeps the pod's label equal to the candidate's last publication, even when others change it.
+//! Keeps the role label of the sidecar's pod equal to the candidate's role, so that a Service can route to the leader.
+//! A leader also removes the leader's label from other pods, and repairs what other writers change.
 //!
-//! One round reads the current state and sends the changes that are missing. A new publication cancels what the
-//! labeller is reading or waiting for. It does not cancel a patch of this pod, which may already be on its way: the
-//! next round first waits a moment for its result.
+//! Start with [`run`], and then read `Labeller::reconcile`. One call of `reconcile`, a *round*, reads the pods and
+//! sends the missing patches. A new [`LabelUpdate`] cancels the round, but not a patch of the sidecar's own pod, which
+//! may already be on its way. The next round first waits briefly for the result of that patch.
 
 use std::time::Duration;
 
@@ -23,38 +24,37 @@ use crate::clock;
 use crate::election::{LabelUpdate, Role};
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 
-/// How long the new leader removes the label from other pods before it sets its own. There may be many pods, or
-/// conflicts.
-const STRIP_FIRST_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a new round waits for an earlier patch. A patch takes milliseconds: one that takes longer is delayed
-/// somewhere.
+/// How long a new leader tries to remove the leader's label from other pods before it sets its own label anyway.
+const REMOVAL_FIRST_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a round waits for an earlier round's patch. A patch takes milliseconds unless it is stuck somewhere.
 const PATCH_RESULT_TIMEOUT: Duration = Duration::from_millis(100);
-/// How long the ending process waits until the pod shows the last publication.
+/// How long an exiting sidecar tries to apply the last label update.
 const LAST_ROUND_TIMEOUT: Duration = Duration::from_millis(400);
-/// A new Role or admission policy is in force within this time, so a shorter refusal deserves no event.
+/// How long the API server must refuse the leader's label before that is reported with a Warning event. A new RBAC Role
+/// or admission policy takes effect within this time.
 const REFUSAL_DELAY: Duration = Duration::from_secs(20);
 
-/// The last publication. `None` before the first.
-pub(super) type PublicationReceiver = watch::Receiver<Option<LabelUpdate>>;
+/// Receives the candidate's latest label update, which is `None` before the first update.
+pub(super) type UpdateReceiver = watch::Receiver<Option<LabelUpdate>>;
 
-/// Runs until the sender of publications is dropped.
-pub(super) async fn run(mut labeller: Labeller, mut wanted: PublicationReceiver) {
-    while let Some(publication) = next(&mut wanted).await {
-        labeller.begin(&publication).await;
+/// Applies each label update and maintains the label until the next one. Returns when the sender is dropped.
+pub(super) async fn run(mut labeller: Labeller, mut wanted: UpdateReceiver) {
+    while let Some(update) = next_update(&mut wanted).await {
+        labeller.begin(&update).await;
         tokio::select! {
             biased;
             changed = wanted.changed() => if changed.is_err() {
-                timeout(LAST_ROUND_TIMEOUT, labeller.round(&publication)).await.ok();
+                timeout(LAST_ROUND_TIMEOUT, labeller.reconcile(&update)).await.ok();
                 break;
             },
-            () = labeller.keep(&publication) => {}
+            () = labeller.maintain(&update) => {}
         }
     }
     labeller.send_pending_events();
 }
 
-/// The publication to carry out now. `None` when there will be no more.
-async fn next(wanted: &mut PublicationReceiver) -> Option<LabelUpdate> {
+/// Returns the latest label update, and waits if there has been none. Returns `None` if there will never be one.
+async fn next_update(wanted: &mut UpdateReceiver) -> Option<LabelUpdate> {
     wanted.wait_for(Option::is_some).await.ok()?.clone()
 }
 
@@ -64,50 +64,46 @@ pub(super) struct Labeller {
     event_recorder: EventRecorder,
     to_cost_keeper: watch::Sender<Option<LabelledPod>>,
     backoff: ApiBackoff,
-    /// For watches that can be opened but end too soon to be useful.
+    /// Delays reopening a watch that could be opened but ended too soon to be useful.
     watch_backoff: ApiBackoff,
     conflict_backoff: ConflictBackoff,
     own: Option<ObservedPod>,
-    /// The uid of the first pod that was seen, which is this process's own. A later pod of the same name has another
-    /// uid.
+    /// The uid of this process's pod, from the first read. A later pod of the same name has another uid.
     uid: Option<String>,
-    /// A patch of this pod whose result is not known yet.
+    /// A patch of the sidecar's own pod whose result is not known yet.
     pending_patch: Option<PendingPatch>,
     history: OwnPodHistory,
     others: OtherPods,
-    /// The role that the pod last showed. A new role clears it, so a patch while it is set is a repair.
-    shown: Option<Role>,
+    /// The role that the pod's label was seen to have. A new role clears this, so a patch while it is set is a repair.
+    applied_role: Option<Role>,
     synced: Option<bool>,
-    /// What was last reported about the pod.
+    /// What the driver was last told about the pod's deletion, and about whether the pod belongs to a Kubernetes Job.
     life: PodLife,
 }
 
-/// This pod as it was last seen.
+/// The sidecar's own pod as it was last seen.
 struct ObservedPod {
     pod: PodMetadata,
-    /// Another writer has changed the pod since.
+    /// Whether a patch has failed with a conflict, so that the pod must be read again.
     stale: bool,
     watch_state: WatchState,
 }
 
 struct PendingPatch {
     role: Role,
-    /// The version of the pod that the patch was made for.
     resource_version: String,
     patching: PatchFuture,
 }
 
-/// The result of one round.
 struct RoundResult {
-    /// The pod shows what it should, and no other pod wrongly carries the leader's label.
+    /// Whether the sidecar's pod has the wanted label, and no other pod wrongly carries the leader's label.
     is_correct: bool,
-    /// Another writer had undone a change that an earlier round made to this pod.
+    /// Whether the round restored a label of the sidecar's own pod that another writer had changed.
     repaired: bool,
-    /// The same for another pod.
-    stripped_again: bool,
+    /// Whether the round removed the leader's label from another pod that had already lost it in this term.
+    removed_again: bool,
 }
 
-/// The result of labelling this pod.
 struct LabelResult {
     is_correct: bool,
     repaired: bool,
@@ -135,31 +131,31 @@ impl Labeller {
             uid: None,
             pending_patch: None,
             history: OwnPodHistory::default(),
-            shown: None,
+            applied_role: None,
             synced: None,
             life: PodLife::default(),
         }
     }
 
-    async fn begin(&mut self, publication: &LabelUpdate) {
-        self.event_recorder.record_role(&publication.role);
-        if self.shown.as_ref() != Some(&publication.role) {
-            self.shown = None;
+    async fn begin(&mut self, update: &LabelUpdate) {
+        self.event_recorder.record_role(&update.role);
+        if self.applied_role.as_ref() != Some(&update.role) {
+            self.applied_role = None;
             self.to_cost_keeper.send_replace(None);
             self.report_synced(false).await;
         }
     }
 
-    /// Makes the pod show this publication, and repairs the label until there is a new publication.
-    async fn keep(&mut self, publication: &LabelUpdate) {
-        let (mut may_warn, mut refused_since) = (matches!(publication.role, Role::Leader { .. }), None);
+    /// Applies `update` to the pod, and then repairs the labels whenever they change. Runs until it is cancelled.
+    async fn maintain(&mut self, update: &LabelUpdate) {
+        let (mut may_warn, mut refused_since) = (matches!(update.role, Role::Leader { .. }), None);
         loop {
-            match self.round(publication).await {
+            match self.reconcile(update).await {
                 Ok(round) => {
                     self.backoff.reset();
                     self.report_synced(round.is_correct).await;
-                    if round.repaired || round.stripped_again {
-                        self.pause_before_next_repair(&round, publication).await;
+                    if round.repaired || round.removed_again {
+                        self.pause_before_next_repair(&round, update).await;
                         // The pause has already handled the changes that arrived during it.
                         continue;
                     }
@@ -173,7 +169,7 @@ impl Labeller {
                     self.report_synced(false).await;
                     let now = clock::now().boot;
                     let is_refused =
-                        self.shown.is_none() && matches!(fault.code, ApiCode::Forbidden | ApiCode::Rejected);
+                        self.applied_role.is_none() && matches!(fault.code, ApiCode::Forbidden | ApiCode::Rejected);
                     refused_since = is_refused.then(|| refused_since.unwrap_or(now));
                     if may_warn && refused_since.is_some_and(|since| now.since(since) >= REFUSAL_DELAY) {
                         may_warn = false;
@@ -185,30 +181,30 @@ impl Labeller {
         }
     }
 
-    /// Waits before the next repair. If a label becomes wrong in this time, that is only reported.
-    async fn pause_before_next_repair(&mut self, round: &RoundResult, publication: &LabelUpdate) {
-        let over = sleep(self.conflict_backoff.next_pause());
-        tokio::pin!(over);
+    /// Backs off after a repair. A label that becomes wrong during the pause is reported, but not yet repaired.
+    async fn pause_before_next_repair(&mut self, round: &RoundResult, update: &LabelUpdate) {
+        let pause = sleep(self.conflict_backoff.next_pause());
+        tokio::pin!(pause);
         if self.conflict_backoff.must_report_contention() {
             self.reports.send(KubernetesReport::Contended).await;
         } else if self.conflict_backoff.must_log_repair() && round.repaired {
             self.reports.send(KubernetesReport::Repaired).await;
         }
-        while self.is_right(publication) {
+        while self.labels_are_correct(update) {
             tokio::select! {
                 _ = self.wait_for_change() => {}
-                () = &mut over => return,
+                () = &mut pause => return,
             }
         }
         self.report_synced(false).await;
-        over.await;
+        pause.await;
     }
 
-    /// Whether all labels are right as far as is known, and watches will report a change.
-    fn is_right(&self, publication: &LabelUpdate) -> bool {
+    /// Whether all labels are correct as far as is known, and the watches that would report a change are open.
+    fn labels_are_correct(&self, update: &LabelUpdate) -> bool {
         let Some(ObservedPod { pod, stale: false, watch_state: WatchState::Open(_) }) = &self.own else { return false };
-        let plan = pod.plan_for_role(&publication.role, self.pods.labels(), &self.history);
-        plan == LabelPlan::Leave && self.others.are_settled()
+        let plan = pod.plan_for_role(&update.role, self.pods.labels(), &self.history);
+        plan == LabelPlan::Leave && self.others.are_correct()
     }
 
     async fn report_synced(&mut self, synced: bool) {
@@ -226,55 +222,53 @@ impl Labeller {
         }
     }
 
-    async fn round(&mut self, publication: &LabelUpdate) -> Result<RoundResult, ApiFault> {
+    /// Runs one round. A leader first removes the leader's label from other pods, and then labels its own pod.
+    async fn reconcile(&mut self, update: &LabelUpdate) -> Result<RoundResult, ApiFault> {
         self.check_pending_patch().await;
         self.refresh_own_pod().await?;
-        let stripped = match &publication.role {
+        let removed = match &update.role {
             Role::Leader { term, predecessor } => {
                 self.others.begin(*term, predecessor.as_ref(), self.own.as_ref().map(|own| &own.pod));
-                let stripping = self.others.strip(&mut self.pods, *term);
-                timeout(STRIP_FIRST_TIMEOUT, stripping).await.ok().and_then(Result::ok)
+                let removal = self.others.remove_labels(&mut self.pods, *term);
+                timeout(REMOVAL_FIRST_TIMEOUT, removal).await.ok().and_then(Result::ok)
             }
             Role::Follower | Role::Unknown => {
                 self.others.forget();
-                // Services do not send to a pod that is being deleted, so the release need not wait for its label. The
-                // next leader removes that label before it sets its own.
-                if self.shown.is_none() && self.own.as_ref().is_some_and(|own| own.pod.ends_by.is_some()) {
-                    self.reports.send(KubernetesReport::Published(publication.id)).await;
+                // Services do not route to a pod that is being deleted, so the release of the lock need not wait for
+                // its label. The next leader removes that label before it sets its own.
+                if self.applied_role.is_none() && self.own.as_ref().is_some_and(|own| own.pod.ends_by.is_some()) {
+                    self.reports.send(KubernetesReport::LabelSet(update.id)).await;
                 }
                 Some(false)
             }
         };
-        // Open the watches even when a call is refused: only they report what others change.
-        let shown = defer_refusal(self.label_own_pod(publication).await)?;
+        // Open the watches even if a call is refused, because only the watches report what other writers change.
+        let labelled = defer_refusal(self.label_own_pod(update).await)?;
         self.report_life().await;
         self.watch_own_pod().await?;
-        let stripped = match (stripped, &publication.role) {
-            (None, Role::Leader { term, .. }) => defer_refusal(self.others.strip(&mut self.pods, *term).await)?,
-            (stripped, _) => Ok(stripped.unwrap_or_default()),
+        let removed = match (removed, &update.role) {
+            (None, Role::Leader { term, .. }) => defer_refusal(self.others.remove_labels(&mut self.pods, *term).await)?,
+            (removed, _) => Ok(removed.unwrap_or_default()),
         };
         self.others.watch(&mut self.pods).await?;
-        let (shown, stripped_again) = (shown?, stripped?);
+        let (labelled, removed_again) = (labelled?, removed?);
         Ok(RoundResult {
-            is_correct: shown.is_correct && !self.others.is_contested(),
-            repaired: shown.repaired,
-            stripped_again,
+            is_correct: labelled.is_correct && !self.others.is_contested(),
+            repaired: labelled.repaired,
+            removed_again,
         })
     }
 
-    /// Waits until something has changed that may matter. Returns whether the cause is a watch that was too short to be
-    /// useful. Cancel-safe.
+    /// Waits until a watch reports a change or ends. Returns whether a watch ended too soon to be useful. Cancel-safe.
     async fn wait_for_change(&mut self) -> bool {
-        let me = self.pods.own_name().to_owned();
+        let own_name = self.pods.own_name().to_owned();
         tokio::select! {
-            short = wait_for_own_change(&mut self.own) => short,
-            short = self.others.wait_for_change(&me) => short,
+            was_short = wait_for_own_change(&mut self.own) => was_short,
+            was_short = self.others.wait_for_change(&own_name) => was_short,
         }
     }
 
-    // ---- this pod
-
-    /// Reads this pod if its state is not known.
+    /// Reads the sidecar's own pod from the API server, unless its current state is known.
     async fn refresh_own_pod(&mut self) -> Result<(), ApiFault> {
         if self.own.as_mut().is_some_and(|own| !own.catch_up()) {
             self.own = None;
@@ -284,7 +278,7 @@ impl Labeller {
             Some(own) => match self.pods.get(Selection::Own, &own.pod.name).await {
                 Ok(Some(pod)) => (own.pod, own.stale) = (pod, false),
                 Ok(None) => self.own = None,
-                // A Role may allow only the list, which the next round tries.
+                // The RBAC Role may allow `list` but not `get`. Forgetting the pod makes the next round use `list`.
                 Err(fault) => {
                     self.own.take_if(|_| fault.code == ApiCode::Forbidden);
                     return Err(fault);
@@ -306,7 +300,7 @@ impl Labeller {
         {
             match self.pods.watch(Selection::Own, version).await {
                 Ok(watch) => own.watch_state = WatchState::Open(watch),
-                // The changes since the list are not known, and the API server may not have them any more: list again.
+                // The API server may no longer have the changes since the list, so the next round lists the pod again.
                 Err(fault) => {
                     self.own = None;
                     return Err(fault);
@@ -316,7 +310,7 @@ impl Labeller {
         Ok(())
     }
 
-    async fn label_own_pod(&mut self, publication: &LabelUpdate) -> Result<LabelResult, ApiFault> {
+    async fn label_own_pod(&mut self, update: &LabelUpdate) -> Result<LabelResult, ApiFault> {
         let mut repaired = false;
         // The last pass only checks the result of the last patch.
         for tries in 0..=TRIES_MAX {
@@ -327,23 +321,22 @@ impl Labeller {
                 return Ok(LabelResult { is_correct: false, repaired: false });
             }
             self.history.was_labelled |= pod.is_of(self.pods.labels());
-            match pod.plan_for_role(&publication.role, self.pods.labels(), &self.history) {
-                // No new patch is needed, so nothing makes the earlier patch fail. Wait for its result.
+            match pod.plan_for_role(&update.role, self.pods.labels(), &self.history) {
+                // No new patch will make the pending patch fail with a conflict, so wait for its result.
                 LabelPlan::Leave if self.pending_patch.is_some() => drop(self.await_pending_patch().await?),
                 LabelPlan::Leave => {
-                    self.shown(publication).await;
+                    self.on_label_set(update).await;
                     return Ok(LabelResult { is_correct: true, repaired });
                 }
                 LabelPlan::Patch(_) if tries == TRIES_MAX => break,
                 LabelPlan::Patch(patch) => {
                     let patching = self.pods.send_patch(&pod.name, patch).await?;
                     let resource_version = pod.resource_version.clone();
-                    self.pending_patch =
-                        Some(PendingPatch { role: publication.role.clone(), resource_version, patching });
-                    repaired |= self.await_pending_patch().await? && self.shown.is_some();
+                    self.pending_patch = Some(PendingPatch { role: update.role.clone(), resource_version, patching });
+                    repaired |= self.await_pending_patch().await? && self.applied_role.is_some();
                 }
                 LabelPlan::Newer(seen) => {
-                    if let Role::Leader { term: mine, .. } = publication.role {
+                    if let Role::Leader { term: mine, .. } = update.role {
                         let pod = pod.name.clone();
                         self.reports.send(KubernetesReport::Newer { pod, seen, mine }).await;
                     }
@@ -362,20 +355,20 @@ impl Labeller {
             .await)
     }
 
-    /// Handles the result of a patch that an earlier publication sent. `await_pending_patch` already reports a failure, so it is
-    /// ignored here. If the patch is delayed, the next patch gives the pod a new version, and the delayed one fails.
+    /// Waits briefly for a patch from a cancelled round. `await_pending_patch` has reported any failure. If a patch
+    /// with the leader's label is delayed, it is recorded as unconfirmed, so that the next patch makes it fail.
     async fn check_pending_patch(&mut self) {
-        let held_up = timeout(PATCH_RESULT_TIMEOUT, self.await_pending_patch()).await.is_err();
+        let is_delayed = timeout(PATCH_RESULT_TIMEOUT, self.await_pending_patch()).await.is_err();
         if let Some(PendingPatch { role: Role::Leader { term, .. }, resource_version, .. }) = &self.pending_patch
-            && held_up
+            && is_delayed
         {
             self.history.unconfirmed =
                 Some(UnconfirmedPatch { resource_version: resource_version.clone(), term: *term });
         }
     }
 
-    /// Waits for the result of a patch of this pod. Returns whether the patch was applied. Updates what is known of the
-    /// pod before anything else is awaited, so that a cancellation cannot lose the result.
+    /// Waits for the result of the pending patch, and returns whether the patch was applied. Updates `self.own` before
+    /// anything else is awaited, so that a cancellation cannot lose the result.
     async fn await_pending_patch(&mut self) -> Result<bool, ApiFault> {
         let Some(pending_patch) = &mut self.pending_patch else { return Ok(false) };
         let done = pending_patch.patching.as_mut().await;
@@ -411,11 +404,11 @@ impl Labeller {
         }
     }
 
-    async fn shown(&mut self, publication: &LabelUpdate) {
-        self.shown = Some(publication.role.clone());
+    async fn on_label_set(&mut self, update: &LabelUpdate) {
+        self.applied_role = Some(update.role.clone());
         self.send_pending_events();
-        self.reports.send(KubernetesReport::Published(publication.id)).await;
-        let led = match publication.role {
+        self.reports.send(KubernetesReport::LabelSet(update.id)).await;
+        let led = match update.role {
             Role::Leader { term, .. } => Some(term),
             Role::Follower | Role::Unknown => None,
         };
@@ -438,27 +431,27 @@ impl Labeller {
 }
 
 impl ObservedPod {
-    /// Handles the changes that have arrived, without waiting. Returns `false` when the pod must be listed again.
+    /// Applies the watch events that have arrived, without waiting. Returns `false` if the pod must be listed again.
     fn catch_up(&mut self) -> bool {
         while let WatchState::Open(watch) = &mut self.watch_state {
             match watch.next().now_or_never() {
                 None => return true,
-                Some(Some(ObjectChange::Updated(pod))) => self.take(pod),
+                Some(Some(ObjectChange::Updated(pod))) => self.update(pod),
                 Some(Some(ObjectChange::Gone(_)) | None) => return false,
             }
         }
         true
     }
 
-    fn take(&mut self, pod: PodMetadata) {
+    fn update(&mut self, pod: PodMetadata) {
         if !pod.is_older_than(&self.pod) {
             self.pod = pod;
         }
     }
 }
 
-/// Passes a refusal on as the inner result, to be handled later. A missing answer is returned as an error at once,
-/// because the next call would probably wait in vain too.
+/// Returns an error from the API server as the inner result, to be handled later. If the API server did not respond,
+/// returns the outer error, because the next call would probably wait in vain too.
 fn defer_refusal<T>(outcome: Result<T, ApiFault>) -> Result<Result<T, ApiFault>, ApiFault> {
     match outcome {
         Err(fault) if fault.is_unanswered() => Err(fault),
@@ -471,7 +464,7 @@ async fn wait_for_own_change(own: &mut Option<ObservedPod>) -> bool {
     match watch.next().await {
         Some(ObjectChange::Updated(pod)) => {
             if let Some(own) = own {
-                own.take(pod);
+                own.update(pod);
             }
             false
         }
@@ -480,9 +473,9 @@ async fn wait_for_own_change(own: &mut Option<ObservedPod>) -> bool {
             false
         }
         None => {
-            let short = watch.was_short();
+            let was_short = watch.was_short();
             *own = None;
-            short
+            was_short
         }
     }
 }

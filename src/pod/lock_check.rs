@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::Contender;
+use super::CandidateInfo;
 use super::backoff::ApiBackoff;
 use super::conflicts::{Conflicts, Standing};
 use super::cost_keeper::LabelledPod;
@@ -38,7 +38,7 @@ const REFUSED_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Runs until the labeller has ended. That passes on this pod in `labelled`, and in `other_leaders` each pod that may have
 /// the leader's label from another lock or store.
 pub(super) async fn run(
-    me: Contender,
+    me: CandidateInfo,
     pods: Pods,
     reports: ReportSender,
     labelled: watch::Receiver<Option<LabelledPod>>,
@@ -140,7 +140,7 @@ struct LockChecker {
 }
 
 impl LockChecker {
-    fn new(me: Contender, pods: Pods, reports: ReportSender) -> Self {
+    fn new(me: CandidateInfo, pods: Pods, reports: ReportSender) -> Self {
         Self {
             backoff: pods.backoff(),
             pods,

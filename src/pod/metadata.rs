@@ -1,4 +1,4 @@
-//! Compares what a pod's metadata says with what it should say, and makes the patch. No IO.
+//! Compares a pod's labels and term annotation with what they should be, and builds the patch. Does no IO.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Map, Value, json};
@@ -21,19 +21,19 @@ pub(super) const FIELD_MANAGER: &str = "bellwether";
 pub(super) struct PodMetadata {
     pub(super) name: String,
     pub(super) uid: String,
-    /// A patch is only for this version: it fails if the pod has changed since.
+    /// Each patch names this version, so the patch fails if the pod has changed since it was read.
     pub(super) resource_version: String,
     role: Option<String>,
     election: Option<String>,
-    /// A sidecar has written the election's label, so the pod's template lacks it.
+    /// Whether a sidecar has written the election's label, which means that the pod's template lacks that label.
     pub(super) is_election_added: bool,
     pub(super) revision: Option<TemplateRevision>,
-    /// The value of the lock's label. An older sidecar sets none.
+    /// The label that says which leader lock the pod's sidecar uses. An older sidecar does not set this label.
     lock: Option<String>,
-    /// The highest term that this pod has seen: its own, or that of the leader that removed its label.
-    pub(super) stamp: Option<Term>,
-    /// The text of the annotation. The same term can be written in other ways than this program does.
-    stamp_text: Option<String>,
+    /// The term in the pod's annotation: the last term that the pod led, or that of a later leader that patched it.
+    pub(super) seen_term: Option<Term>,
+    /// The exact text of the term annotation. One term can have several spellings, such as `0/9` and `0/09`.
+    term_text: Option<String>,
     pub(super) cost: DeletionCost,
     /// When the pod was created, to the second.
     pub(super) created: Option<WallTime>,
@@ -42,35 +42,33 @@ pub(super) struct PodMetadata {
     pub(super) life: PodLife,
 }
 
-/// `None` when the text is not a stamp, for example because a person wrote it.
-fn read_stamp(text: &str) -> Option<Term> {
+/// Parses the term annotation, `<epoch>/<fencing token>`. Returns `None` for other text, such as a manual edit.
+fn parse_term(text: &str) -> Option<Term> {
     let (epoch, token) = text.split_once('/')?;
     Some(Term { epoch: Epoch(epoch.parse().ok()?), token: Revision(token.parse().ok()?) })
 }
 
-fn write_stamp(term: Term) -> String {
+fn format_term(term: Term) -> String {
     format!("{}/{}", term.epoch.0, term.token.0)
 }
 
 /// What the labeller remembers of its own pod.
 #[derive(Debug, Default)]
 pub(super) struct OwnPodHistory {
-    /// The pod has carried this election's label. If it carries another election's label later, that is a mistake to
-    /// repair.
+    /// Whether the pod has carried this election's label. If so, another election's label is a mistake to repair.
     pub(super) was_labelled: bool,
-    /// A patch with the leader's label whose result is not known. It may still be applied.
+    /// A patch that sets the leader's label and whose result is not known. The patch may still be applied.
     pub(super) unconfirmed: Option<UnconfirmedPatch>,
 }
 
-/// The patch may be applied as long as the pod has the version that the patch was made for.
+/// A patch with an unknown result, which can still be applied as long as the pod has `resource_version`.
 #[derive(Debug)]
 pub(super) struct UnconfirmedPatch {
-    /// That version.
     pub(super) resource_version: String,
     pub(super) term: Term,
 }
 
-/// What is to be done with a pod.
+/// The decision whether and how to patch a pod's labels.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum LabelPlan {
     /// Change nothing: the pod is as it should be.
@@ -100,8 +98,8 @@ impl PodMetadata {
             is_election_added: own_labels.any(|it| it.get(format!("f:{}", labels.election_key)).is_some()),
             revision: TemplateRevision::of(metadata),
             lock: label(&labels.lock_key),
-            stamp: annotation.and_then(|text| read_stamp(text)),
-            stamp_text: annotation.cloned(),
+            seen_term: annotation.and_then(|text| parse_term(text)),
+            term_text: annotation.cloned(),
             cost: DeletionCost::read(metadata, &labels.role_key),
             created: metadata.creation_timestamp.as_ref().and_then(|at| wall_time(at.0)),
             ends_by: metadata.deletion_timestamp.as_ref().and_then(|at| wall_time(at.0)),
@@ -109,10 +107,10 @@ impl PodMetadata {
         })
     }
 
-    /// What to change so that the sidecar's own pod shows `role`.
+    /// Plans the patch that gives the sidecar's own pod the label for `role`.
     pub(super) fn plan_for_role(&self, role: &Role, labels: &Labels, history: &OwnPodHistory) -> LabelPlan {
         match &self.election {
-            // Otherwise two sidecars in one pod would overwrite each other's label forever.
+            // Without this check, two sidecars in one pod would overwrite each other's label forever.
             Some(other) if *other != labels.election && !history.was_labelled => {
                 return LabelPlan::Foreign(other.clone());
             }
@@ -120,15 +118,15 @@ impl PodMetadata {
         }
         let unconfirmed =
             history.unconfirmed.as_ref().filter(|unconfirmed| unconfirmed.resource_version == self.resource_version);
-        let superseding_stamp = unconfirmed.map(|unconfirmed| self.superseding_stamp(unconfirmed.term));
-        let (value, stamp) = match role {
-            Role::Unknown => (None, superseding_stamp),
-            Role::Follower => (labels.follower.as_ref(), superseding_stamp),
+        let superseding_text = unconfirmed.map(|unconfirmed| self.superseding_text(unconfirmed.term));
+        let (value, annotation) = match role {
+            Role::Unknown => (None, superseding_text),
+            Role::Follower => (labels.follower.as_ref(), superseding_text),
             Role::Leader { term, .. } => {
                 if let Some(newer) = self.newer_than(*term) {
                     return LabelPlan::Newer(newer);
                 }
-                (Some(&labels.leader), Some(write_stamp(*term)).filter(|text| self.stamp_text.as_ref() != Some(text)))
+                (Some(&labels.leader), Some(format_term(*term)).filter(|text| self.term_text.as_ref() != Some(text)))
             }
         };
         let mut changes = Map::new();
@@ -138,14 +136,14 @@ impl PodMetadata {
         if !self.is_of(labels) {
             changes.insert(labels.election_key.clone(), json!(labels.election));
         }
-        self.plan(changes, stamp, labels)
+        self.plan(changes, annotation, labels)
     }
 
-    /// What to change so that another pod of the election does not carry the leader's label, not even later. The patch
-    /// removes the label and gives the pod a new version, so that a patch that is still on its way fails.
+    /// Plans the patch with which the leader of `term` removes the leader's label from another pod. The patch also
+    /// writes `term` into the annotation. That gives the pod a new version, so a delayed patch of an old leader fails.
     ///
-    /// A pod that may use another store does not get the term, which could forbid it to label itself as the leader there.
-    pub(super) fn strip(&self, term: Term, labels: &Labels, may_use_other_store: bool) -> LabelPlan {
+    /// A pod that may use another store does not get `term`, which could keep it from labelling itself as leader there.
+    pub(super) fn plan_removal(&self, term: Term, labels: &Labels, may_use_other_store: bool) -> LabelPlan {
         if !self.is_of(labels) {
             return LabelPlan::Leave;
         }
@@ -160,10 +158,10 @@ impl PodMetadata {
         if let Some(newer) = self.newer_than(term) {
             return LabelPlan::Newer(newer);
         }
-        self.plan(changes, (self.stamp != Some(term) && !may_use_other_store).then(|| write_stamp(term)), labels)
+        self.plan(changes, (self.seen_term != Some(term) && !may_use_other_store).then(|| format_term(term)), labels)
     }
 
-    /// What to change so that the sidecar's own pod shows its lock.
+    /// Plans the patch that labels the sidecar's own pod with its election and with the leader lock that it uses.
     pub(super) fn plan_for_lock(&self, labels: &Labels) -> LabelPlan {
         match &self.election {
             Some(other) if *other != labels.election => LabelPlan::Foreign(other.clone()),
@@ -179,7 +177,7 @@ impl PodMetadata {
         self.lock.as_ref().is_some_and(|lock| *lock != labels.lock)
     }
 
-    /// Whether it carries this election's label.
+    /// Whether the pod carries this election's label.
     pub(super) fn is_of(&self, labels: &Labels) -> bool {
         self.election.as_ref() == Some(&labels.election)
     }
@@ -188,45 +186,45 @@ impl PodMetadata {
         self.election.is_some()
     }
 
-    /// The epoch with which another revision of this pod's workload leads, if it is above `epoch`.
+    /// The epoch of the pod `leader`, if that is above `epoch` and `leader` is another revision of the same workload.
     pub(super) fn higher_epoch_of(&self, leader: &Self, epoch: Epoch) -> Option<Epoch> {
         let revision = self.revision.as_ref().filter(|own| leader.revision.as_ref() != Some(own))?;
-        let seen = leader.stamp?.epoch;
+        let seen = leader.seen_term?.epoch;
         (seen > epoch && revision.shares_workload(leader.revision.as_ref())).then_some(seen)
     }
 
-    /// Whether this is an earlier version of the same pod. A watch may report it after the answer to a later patch has
-    /// arrived.
+    /// Whether `self` is an earlier version of the pod `other`. A watch may report an earlier version after the
+    /// response to a later patch has arrived.
     pub(super) fn is_older_than(&self, other: &Self) -> bool {
         let version = |pod: &Self| pod.resource_version.parse::<u64>().ok();
-        self.uid == other.uid && version(self).zip(version(other)).is_some_and(|(mine, others)| mine < others)
+        self.uid == other.uid && version(self).zip(version(other)).is_some_and(|(own, others)| own < others)
     }
 
-    /// A stamp that is at least as high as this pod's stamp and as `term`, but has another text than the pod's. The new
-    /// text gives the pod a new version, so that a patch for the old version fails. The pod may already have the
-    /// leader's term: then the old patch was repairing the label.
-    fn superseding_stamp(&self, term: Term) -> String {
-        let stamp = self.stamp.unwrap_or(term).max(term);
-        let text = write_stamp(stamp);
-        if self.stamp_text.as_ref() == Some(&text) { format!("{}/0{}", stamp.epoch.0, stamp.token.0) } else { text }
+    /// Returns a new text for the term annotation, with the higher of `term` and the pod's term. Writing a different
+    /// text gives the pod a new version, so that a delayed patch fails. If the pod already has this text, as when the
+    /// delayed patch was only repairing the label, the fencing token gets a leading zero.
+    fn superseding_text(&self, term: Term) -> String {
+        let highest = self.seen_term.unwrap_or(term).max(term);
+        let text = format_term(highest);
+        if self.term_text.as_ref() == Some(&text) { format!("{}/0{}", highest.epoch.0, highest.token.0) } else { text }
     }
 
     fn newer_than(&self, term: Term) -> Option<Term> {
-        self.stamp.filter(|seen| *seen > term && !Protection::NoTermCheck.is_off())
+        self.seen_term.filter(|seen| *seen > term && !Protection::NoTermCheck.is_off())
     }
 
-    /// Whether it carries the leader's label.
+    /// Whether the pod carries the leader's label.
     pub(super) fn leads(&self, labels: &Labels) -> bool {
         self.role.as_ref() == Some(&labels.leader)
     }
 
-    /// Whether it carries a standby's label.
+    /// Whether the pod has a role label other than the leader's.
     pub(super) fn stands_by(&self, labels: &Labels) -> bool {
         self.role.is_some() && !self.leads(labels)
     }
 
-    fn plan(&self, changes: Map<String, Value>, stamp: Option<String>, labels: &Labels) -> LabelPlan {
-        if changes.is_empty() && stamp.is_none() {
+    fn plan(&self, changes: Map<String, Value>, annotation: Option<String>, labels: &Labels) -> LabelPlan {
+        if changes.is_empty() && annotation.is_none() {
             return LabelPlan::Leave;
         }
         let mut metadata = Map::new();
@@ -236,8 +234,8 @@ impl PodMetadata {
         if !changes.is_empty() {
             metadata.insert("labels".into(), Value::Object(changes));
         }
-        if let Some(stamp) = stamp {
-            metadata.insert("annotations".into(), json!({ labels.term_key.clone(): stamp }));
+        if let Some(annotation) = annotation {
+            metadata.insert("annotations".into(), json!({ labels.term_key.clone(): annotation }));
         }
         LabelPlan::Patch(json!({ "metadata": metadata }))
     }
@@ -262,7 +260,7 @@ mod tests {
         }
     }
 
-    fn pod(role: Option<&str>, stamp: Option<&str>) -> PodMetadata {
+    fn pod(role: Option<&str>, annotation: Option<&str>) -> PodMetadata {
         let role = role.map(|role| ("role".to_owned(), role.to_owned()));
         let election = Some(("election".to_owned(), "web".to_owned()));
         let metadata = ObjectMeta {
@@ -270,7 +268,7 @@ mod tests {
             uid: Some("u".into()),
             resource_version: Some("7".into()),
             labels: Some(role.into_iter().chain(election).collect()),
-            annotations: stamp.map(|stamp| [("term".to_owned(), stamp.to_owned())].into()),
+            annotations: annotation.map(|annotation| [("term".to_owned(), annotation.to_owned())].into()),
             ..ObjectMeta::default()
         };
         PodMetadata::read(&metadata, &labels()).expect("complete metadata")
@@ -290,21 +288,21 @@ mod tests {
         LabelPlan::Patch(json!({ "metadata": metadata }))
     }
 
-    /// The plan for the sidecar's own pod, which has this label and this stamp.
-    fn plan(label: Option<&str>, stamp: Option<&str>, role: &Role) -> LabelPlan {
-        pod(label, stamp).plan_for_role(role, &labels(), &NOTHING)
+    /// The plan for the sidecar's own pod, which has this role label and this term annotation.
+    fn plan(label: Option<&str>, annotation: Option<&str>, role: &Role) -> LabelPlan {
+        pod(label, annotation).plan_for_role(role, &labels(), &NOTHING)
     }
 
     /// The plan of the leader of the term 0/9 for another pod.
-    fn strip(label: Option<&str>, stamp: &str) -> LabelPlan {
-        pod(label, Some(stamp)).strip(term(0, 9), &labels(), false)
+    fn plan_removal(label: Option<&str>, annotation: &str) -> LabelPlan {
+        pod(label, Some(annotation)).plan_removal(term(0, 9), &labels(), false)
     }
 
     fn labelled(role: Option<&str>) -> LabelPlan {
         patch(&json!({ "role": role }), &Value::Null)
     }
 
-    fn stamped(text: &str) -> LabelPlan {
+    fn annotated(text: &str) -> LabelPlan {
         patch(&Value::Null, &json!({ "term": text }))
     }
 
@@ -313,15 +311,15 @@ mod tests {
         let expected = patch(&json!({ "role": "leader" }), &json!({ "term": "0/9" }));
         assert_eq!(plan(Some("follower"), Some("0/8"), &leader(0, 9)), expected);
         assert_eq!(plan(None, Some("high"), &leader(0, 9)), expected, "an unreadable term is overwritten");
-        assert_eq!(plan(Some("leader"), Some("0/09"), &leader(0, 9)), stamped("0/9"), "it has no leading zeros");
+        assert_eq!(plan(Some("leader"), Some("0/09"), &leader(0, 9)), annotated("0/9"), "it has no leading zeros");
         assert_eq!(plan(Some("leader"), Some("0/9"), &leader(0, 9)), LabelPlan::Leave);
     }
 
     #[test]
     fn a_patch_of_an_old_leader_never_overwrites_a_higher_term() {
-        for (stamp, newer) in [("0/10", term(0, 10)), ("1/1", term(1, 1))] {
-            assert_eq!(plan(None, Some(stamp), &leader(0, 9)), LabelPlan::Newer(newer));
-            assert_eq!(strip(Some("leader"), stamp), LabelPlan::Newer(newer));
+        for (annotation, newer) in [("0/10", term(0, 10)), ("1/1", term(1, 1))] {
+            assert_eq!(plan(None, Some(annotation), &leader(0, 9)), LabelPlan::Newer(newer));
+            assert_eq!(plan_removal(Some("leader"), annotation), LabelPlan::Newer(newer));
         }
         let expected = patch(&json!({ "role": "leader" }), &json!({ "term": "1/2" }));
         assert_eq!(plan(None, Some("0/99"), &leader(1, 2)), expected, "the epoch is compared first");
@@ -350,21 +348,21 @@ mod tests {
             expected,
             "the pod belonged to this election before"
         );
-        assert_eq!(foreign.strip(term(0, 9), &labels(), false), LabelPlan::Leave);
+        assert_eq!(foreign.plan_removal(term(0, 9), &labels(), false), LabelPlan::Leave);
     }
 
     #[test]
     fn the_predecessor_gets_the_new_term_even_without_the_leader_label() {
-        assert_eq!(strip(Some("leader"), "0/8"), patch(&json!({ "role": null }), &json!({ "term": "0/9" })));
-        assert_eq!(strip(None, "0/8"), stamped("0/9"));
-        assert_eq!(strip(None, "0/9"), LabelPlan::Leave);
+        assert_eq!(plan_removal(Some("leader"), "0/8"), patch(&json!({ "role": null }), &json!({ "term": "0/9" })));
+        assert_eq!(plan_removal(None, "0/8"), annotated("0/9"));
+        assert_eq!(plan_removal(None, "0/9"), LabelPlan::Leave);
     }
 
     #[test]
     fn a_pod_with_another_lock_loses_the_leaders_label_and_keeps_its_term() {
-        for stamp in ["0/8", "0/10"] {
-            let other = PodMetadata { lock: Some("2e".into()), ..pod(Some("leader"), Some(stamp)) };
-            assert_eq!(other.strip(term(0, 9), &labels(), false), labelled(None));
+        for annotation in ["0/8", "0/10"] {
+            let other = PodMetadata { lock: Some("2e".into()), ..pod(Some("leader"), Some(annotation)) };
+            assert_eq!(other.plan_removal(term(0, 9), &labels(), false), labelled(None));
         }
     }
 
@@ -375,13 +373,13 @@ mod tests {
             OwnPodHistory { unconfirmed: Some(unconfirmed), ..NOTHING }
         };
         let show = |pod: PodMetadata| pod.plan_for_role(&Role::Unknown, &labels(), &doubtful("7"));
-        assert_eq!(show(pod(None, Some("0/8"))), stamped("0/9"));
+        assert_eq!(show(pod(None, Some("0/8"))), annotated("0/9"));
         // The label was removed by hand, and the patch was repairing it.
-        assert_eq!(show(pod(None, Some("0/9"))), stamped("0/09"), "the same stamp again would change nothing");
-        assert_eq!(show(pod(None, Some("0/09"))), stamped("0/9"));
-        assert_eq!(show(pod(None, Some("0/10"))), stamped("0/010"), "a stamp is never lowered");
+        assert_eq!(show(pod(None, Some("0/9"))), annotated("0/09"), "the same stamp again would change nothing");
+        assert_eq!(show(pod(None, Some("0/09"))), annotated("0/9"));
+        assert_eq!(show(pod(None, Some("0/10"))), annotated("0/010"), "a stamp is never lowered");
         let follower = pod(Some("follower"), Some("0/9")).plan_for_role(&Role::Follower, &labels(), &doubtful("7"));
-        assert_eq!(follower, stamped("0/09"));
+        assert_eq!(follower, annotated("0/09"));
         let moved_on = pod(None, Some("0/9")).plan_for_role(&Role::Unknown, &labels(), &doubtful("6"));
         assert_eq!(moved_on, LabelPlan::Leave, "the patch has been applied, or it never will be");
     }
@@ -398,6 +396,6 @@ mod tests {
 
     #[test]
     fn another_pod_with_the_leaders_own_term_loses_the_label() {
-        assert_eq!(strip(Some("leader"), "0/9"), labelled(None));
+        assert_eq!(plan_removal(Some("leader"), "0/9"), labelled(None));
     }
 }

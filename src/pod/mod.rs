@@ -1,11 +1,11 @@
 //! This sidecar's pod in Kubernetes: its label and events, and its state for `--app-health pod`.
 //!
-//! The label is for routing, and does not stop an old leader from acting. It follows the lock as closely as the API
-//! server allows. It never makes a candidate the leader. It delays only a release, by 500 ms at most.
+//! The label is for routing, and does not stop an old leader from acting. The label follows the lock as closely as the
+//! API server allows. It never makes a candidate the leader, and it delays a release of the lock by 500 ms at most.
 //!
-//! One task keeps the label, one the deletion cost, one looks for pods with another lock, and one creates the events.
-//! Every patch is only for the version of the pod that was read (`resourceVersion`), and never replaces a higher term.
-//! So a delayed patch of an old leader is refused.
+//! Separate tasks maintain the label (`labeller.rs`), set the deletion cost, look for pods with another lock, and
+//! create events. Every patch applies only to the version of the pod that was read (`resourceVersion`), and never
+//! replaces a higher term. So a delayed patch of an old leader is refused.
 
 mod access;
 mod backoff;
@@ -54,40 +54,39 @@ pub(crate) use status::InitContainer;
 pub(crate) use status::tests::pod as pod_for_tests;
 pub(crate) use status::{Container, ContainerState, PodState, PodStateWatcher, PodUpdate};
 
-/// How long the ending process waits for the last event. The lock is already released then.
+/// How long an exiting sidecar waits for its last Kubernetes event to be created. The lock is already released then.
 const FINISH_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Why a task of this module has ended.
+/// The reason why one of the pod's background tasks has ended.
 #[derive(Debug, Error)]
 pub enum KubernetesError {
-    /// A task panicked: a bug.
+    /// A task panicked, which is a bug.
     #[error("the task that labels the pod failed: {0}")]
     TaskDied(#[from] JoinError),
-    /// A task ended although there was work: a bug.
+    /// A task returned while the sidecar was still running, which is a bug.
     #[error("the task that labels the pod ended")]
     TaskEnded,
 }
 
-/// What the tasks know about the sidecar's candidate.
+/// What the pod's background tasks need to know about this sidecar's candidate.
 #[derive(Clone, Debug)]
-pub struct Contender {
-    /// `--identity`
+pub struct CandidateInfo {
+    /// The name of this replica (`--identity`).
     pub identity: Identity,
-    /// An observer uses no lock, so it checks none.
+    /// Whether this is a candidate or an observer. Only a candidate looks for pods that use another lock.
     pub part: Participation,
-    /// `--epoch`
+    /// The epoch of this candidate's terms (`--epoch`).
     pub epoch: Epoch,
     /// Whether this is `bellwether exec`.
     pub runs_command: bool,
-    /// Its views.
+    /// Receives the candidate's published views.
     pub views: watch::Receiver<Arc<View>>,
 }
 
-/// The tasks that label this candidate's pod, if it is labelled.
+/// The handle of the tasks that label this sidecar's pod. It does nothing if labelling is turned off.
 #[derive(Debug)]
 pub struct PodLabel(Option<LabelTasks>);
 
-/// The tasks, with the channels to and from them.
 #[derive(Debug)]
 struct LabelTasks {
     wanted: watch::Sender<Option<LabelUpdate>>,
@@ -97,19 +96,19 @@ struct LabelTasks {
 }
 
 impl PodLabel {
-    /// Starts the tasks. The role label does not change before the first publication.
+    /// Starts the background tasks. The role label does not change before the first call of [`Self::set`].
     #[must_use]
-    pub fn start(config: &PodLabelConfig, me: Contender) -> Self {
+    pub fn start(config: &PodLabelConfig, me: CandidateInfo) -> Self {
         match config {
             PodLabelConfig::Off(_) => Self(None),
             PodLabelConfig::On(config) => Self(Some(LabelTasks::start(config, me))),
         }
     }
 
-    /// Makes the pod show this publication instead of the one before. Never waits.
-    pub fn publish(&self, publication: LabelUpdate) {
+    /// Asks the labeller to give the pod the role in `update`, replacing any earlier update. Never waits.
+    pub fn set(&self, update: LabelUpdate) {
         if let Some(running) = &self.0 {
-            running.wanted.send_replace(Some(publication));
+            running.wanted.send_replace(Some(update));
         }
     }
 
@@ -118,7 +117,7 @@ impl PodLabel {
         self.warner()(note);
     }
 
-    /// [`warn`](Self::warn) for another task. It does not keep [`finish`](Self::finish) waiting.
+    /// Returns [`Self::warn`] as a function for another task. Holding the function does not delay [`Self::finish`].
     pub fn warner(&self) -> impl Fn(String) + use<> {
         let warnings = self.0.as_ref().map(|running| running.warnings.downgrade());
         move |note| {
@@ -128,7 +127,7 @@ impl PodLabel {
         }
     }
 
-    /// The next thing that happened. Cancel-safe.
+    /// Waits for the next report of the background tasks. Cancel-safe.
     ///
     /// # Errors
     /// When a task has died.
@@ -141,7 +140,7 @@ impl PodLabel {
         }
     }
 
-    /// Ends the tasks. Waits a moment for the last event.
+    /// Ends the background tasks, and waits briefly for them to send the last label and the last Kubernetes event.
     pub async fn finish(self) {
         let Some(LabelTasks { wanted, warnings, mut reports, mut tasks, .. }) = self.0 else { return };
         drop((wanted, warnings));
@@ -151,8 +150,8 @@ impl PodLabel {
 }
 
 impl LabelTasks {
-    fn start(config: &LabelConfig, me: Contender) -> Self {
-        let (wanted, publications) = watch::channel(None);
+    fn start(config: &LabelConfig, me: CandidateInfo) -> Self {
+        let (wanted, updates) = watch::channel(None);
         let (to_driver, reports) = ReportSender::new();
         let (event_recorder, events) = EventRecorder::new(me.identity.clone());
         let (to_cost_keeper, labelled) = watch::channel(None);
@@ -163,7 +162,7 @@ impl LabelTasks {
         tasks.spawn(forwarder);
         tasks.spawn(labeller::run(
             Labeller::new(pods(), to_driver.clone(), event_recorder, to_cost_keeper, to_lock_check),
-            publications,
+            updates,
         ));
         tasks.spawn(cost_keeper::run(pods(), labelled.clone()));
         tasks.spawn(events::post(pods(), events));

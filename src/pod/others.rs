@@ -15,44 +15,42 @@ use crate::input::check_pod_name;
 use crate::protections::Protection;
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 
-/// How many pods `stripped` has at most. An election does not have so many in its life, unless another program creates
-/// them.
-const STRIPPED_MAX: usize = 256;
+/// The most pods that `OtherPods::unlabelled` remembers. Only a program that keeps creating pods reaches this limit.
+const UNLABELLED_MAX: usize = 256;
 
 pub(super) struct OtherPods {
     reports: ReportSender,
-    /// Gets the pods that carry the leader's label, and may have it from another lock or store.
+    /// Sends `lock_check.rs` the pods whose leader's label may come from another lock or store.
     to_lock_check: mpsc::Sender<PodMetadata>,
-    /// The revision of this sidecar's pod, while it leads.
+    /// The template revision of this sidecar's pod. Set only while this candidate leads.
     revision: Option<TemplateRevision>,
     /// The term that this candidate leads, if it does.
     term: Option<Term>,
     predecessor: Option<Identity>,
-    /// The pods that must still be handled: the predecessor's, and those that were seen with the leader's label. There
-    /// are at most as many as a list may have, and those that the watch adds.
+    /// The pods that may still need a patch: the previous leader's pod, and the pods that were seen with the leader's
+    /// label. Their number is bounded by the size of a list, plus the pods that the watch adds.
     suspects: BTreeMap<String, Suspect>,
     /// Pods that carry the leader's label but have seen a higher term, so that this leader must not change them.
     contested: BTreeSet<String>,
-    /// The predecessor's pod has had its turn before all others, once in this term.
+    /// Whether the previous leader's pod has been tried ahead of the other pods, which happens once in each term.
     is_predecessor_tried: bool,
-    /// Follows the pods that carry the leader's label.
+    /// The watch on the pods that carry the leader's label.
     watch_state: Option<WatchState>,
-    /// The pods that lost the leader's label in this term. If one carries it again, another writer is active.
-    stripped: BTreeSet<String>,
+    /// The pods that lost the leader's label in this term. If the label comes back, another writer is active.
+    unlabelled: BTreeSet<String>,
 }
 
 struct Suspect {
     pod: PodMetadata,
-    /// The number of tries so far. Pods with fewer tries come first, so that one that cannot be changed does not hold
-    /// up the others.
+    /// Pods with fewer tries are patched first, so that a pod that cannot be changed does not hold up the others.
     tries: u32,
 }
 
 /// The result of removing the leader's label from one pod.
-enum Stripped {
-    /// The pod does not carry the leader's label. `led` says whether it did before.
-    Done { led: bool },
-    /// The pod carries the label, and this leader must not change it.
+enum Removal {
+    /// The pod does not carry the leader's label. `had_label` says whether this leader has just removed it.
+    Done { had_label: bool },
+    /// The pod carries the leader's label but has seen a higher term, so this leader must not change it.
     Contested,
 }
 
@@ -68,11 +66,11 @@ impl OtherPods {
             contested: BTreeSet::new(),
             is_predecessor_tried: false,
             watch_state: None,
-            stripped: BTreeSet::new(),
+            unlabelled: BTreeSet::new(),
         }
     }
 
-    /// This candidate leads this term from now on.
+    /// Records that this candidate leads `term`. If the term is new, the state of the previous term is cleared.
     pub(super) fn begin(&mut self, term: Term, predecessor: Option<&Identity>, own: Option<&PodMetadata>) {
         if self.term != Some(term) {
             self.forget();
@@ -82,55 +80,55 @@ impl OtherPods {
         }
     }
 
-    /// This candidate does not lead: clears everything.
+    /// Clears all state and closes the watch. Call this when the candidate does not lead.
     pub(super) fn forget(&mut self) {
         *self = Self::new(self.reports.clone(), self.to_lock_check.clone());
     }
 
-    /// Whether a pod carries the leader's label that this leader must not change.
+    /// Whether another pod carries the leader's label but has seen a higher term, so that its label must stay.
     pub(super) fn is_contested(&self) -> bool {
         !self.contested.is_empty()
     }
 
-    /// Removes the leader's label from all other pods, and makes late patches of an earlier leader fail. Returns
-    /// whether a pod had the label again that had lost it in this term.
-    pub(super) async fn strip(&mut self, pods: &mut Pods, term: Term) -> Result<bool, ApiFault> {
+    /// Removes the leader's label from all other pods, and makes delayed patches of an earlier leader fail. Returns
+    /// whether the label had come back on a pod that had already lost it in this term.
+    pub(super) async fn remove_labels(&mut self, pods: &mut Pods, term: Term) -> Result<bool, ApiFault> {
         if Protection::NoStripping.is_off() {
             return Ok(false);
         }
-        // The predecessor's pod comes first: when calls take long, there may be no time for the others. But only once,
-        // because this may be the pod that cannot be changed.
+        // The previous leader's pod comes first, because slow calls may leave no time for the others. It comes first
+        // only once, because it may be a pod that cannot be changed.
         if !std::mem::replace(&mut self.is_predecessor_tried, true) {
-            self.find_predecessor(pods).await.and(self.strip_suspects(pods, term).await).ok();
+            self.find_predecessor(pods).await.and(self.handle_suspects(pods, term).await).ok();
         }
         self.find_leaders(pods).await?;
         let seen = self.find_predecessor(pods).await;
         if seen.as_ref().is_err_and(ApiFault::is_unanswered) {
             return seen.map(|()| false);
         }
-        let again = self.strip_suspects(pods, term).await?;
+        let again = self.handle_suspects(pods, term).await?;
         seen?;
         Ok(again)
     }
 
-    async fn strip_suspects(&mut self, pods: &mut Pods, term: Term) -> Result<bool, ApiFault> {
+    async fn handle_suspects(&mut self, pods: &mut Pods, term: Term) -> Result<bool, ApiFault> {
         let mut again = false;
         let mut outcome = Ok(());
         let mut suspects: Vec<_> = self.suspects.values().map(|suspect| (suspect.tries, suspect.pod.clone())).collect();
         suspects.sort_by_key(|(tries, _)| *tries);
         for (_, pod) in suspects {
-            // The other pods would take as long, and this sidecar's own pod needs its label too.
+            // Without a response, further calls would take as long, and the sidecar's own pod still needs its label.
             if outcome.as_ref().is_err_and(ApiFault::is_unanswered) {
                 break;
             }
             let name = pod.name.clone();
             self.suspects.entry(name.clone()).and_modify(|suspect| suspect.tries = suspect.tries.saturating_add(1));
-            match self.strip_one(pods, pod, term).await {
-                Ok(Stripped::Done { led }) => {
+            match self.remove_label(pods, pod, term).await {
+                Ok(Removal::Done { had_label }) => {
                     self.mark_done(&name);
-                    again |= led && self.has_been_stripped(name);
+                    again |= had_label && self.is_repeated_removal(name);
                 }
-                Ok(Stripped::Contested) => {
+                Ok(Removal::Contested) => {
                     self.mark_done(&name);
                     self.contested.insert(name);
                 }
@@ -140,27 +138,26 @@ impl OtherPods {
         outcome.map(|()| again)
     }
 
-    /// Finds the pods that carry the leader's label.
+    /// Adds the pods that carry the leader's label to the suspects, from the open watch or else from a new list.
     async fn find_leaders(&mut self, pods: &mut Pods) -> Result<(), ApiFault> {
-        let me = pods.own_name().to_owned();
+        let own_name = pods.own_name().to_owned();
         while let Some(WatchState::Open(watch)) = &mut self.watch_state {
             match watch.next().now_or_never() {
                 None => return Ok(()),
-                Some(change) => drop(self.take(change, &me)),
+                Some(change) => drop(self.apply_change(change, &own_name)),
             }
         }
-        // A list without a watch is from an earlier round, so this lists again.
+        // No watch is open, so a list from an earlier round may be outdated.
         let listed = pods.list(Selection::Others).await?;
         self.contested.clear();
         for pod in listed.pods {
-            self.take(Some(ObjectChange::Updated(pod)), &me);
+            self.apply_change(Some(ObjectChange::Updated(pod)), &own_name);
         }
         self.watch_state = Some(WatchState::NotOpen(listed.version));
         Ok(())
     }
 
-    /// Adds the predecessor's pod to the suspects. Even if its label is removed already, another patch may still be on
-    /// its way.
+    /// Adds the previous leader's pod to the suspects even without the leader's label, which a delayed patch may set.
     async fn find_predecessor(&mut self, pods: &mut Pods) -> Result<(), ApiFault> {
         let Some(name) = self.predecessor.as_ref().map(|identity| identity.as_str().to_owned()) else {
             return Ok(());
@@ -171,27 +168,28 @@ impl OtherPods {
         let other = check_pod_name(&name).is_ok() && name != pods.own_name();
         let found = if other { pods.get(Selection::Others, &name).await? } else { None };
         match found {
-            Some(pod) => self.suspect(pod),
+            Some(pod) => self.add_suspect(pod),
             None => self.mark_done(&name),
         }
         Ok(())
     }
 
-    async fn strip_one(&mut self, pods: &mut Pods, mut pod: PodMetadata, term: Term) -> Result<Stripped, ApiFault> {
-        let led = pod.leads(pods.labels());
+    async fn remove_label(&mut self, pods: &mut Pods, mut pod: PodMetadata, term: Term) -> Result<Removal, ApiFault> {
+        let had_label = pod.leads(pods.labels());
         let is_predecessor = self.predecessor.as_ref().is_some_and(|it| it.as_str() == pod.name);
-        let may_use_other_store = led && !is_predecessor && pod.revision.is_some() && pod.revision != self.revision;
-        if may_use_other_store || (led && pod.has_other_lock(pods.labels())) {
-            // If the channel is full, a check is due already.
+        let may_use_other_store =
+            had_label && !is_predecessor && pod.revision.is_some() && pod.revision != self.revision;
+        if may_use_other_store || (had_label && pod.has_other_lock(pods.labels())) {
+            // If the channel is full, a check for another lock is already due.
             self.to_lock_check.try_send(pod.clone()).ok();
         }
         for _ in 0..TRIES_MAX {
-            let patch = match pod.strip(term, pods.labels(), may_use_other_store) {
-                LabelPlan::Leave | LabelPlan::Foreign(_) => return Ok(Stripped::Done { led: false }),
+            let patch = match pod.plan_removal(term, pods.labels(), may_use_other_store) {
+                LabelPlan::Leave | LabelPlan::Foreign(_) => return Ok(Removal::Done { had_label: false }),
                 LabelPlan::Newer(seen) => {
                     self.reports.send(KubernetesReport::Newer { pod: pod.name.clone(), seen, mine: term }).await;
                     let leads = pod.leads(pods.labels());
-                    return Ok(if leads { Stripped::Contested } else { Stripped::Done { led: false } });
+                    return Ok(if leads { Removal::Contested } else { Removal::Done { had_label: false } });
                 }
                 LabelPlan::Patch(patch) => patch,
             };
@@ -199,16 +197,16 @@ impl OtherPods {
             match pods.finish_patch(Selection::Others, done).await {
                 Ok(now) if now.leads(pods.labels()) => pod = now,
                 Ok(_) => {
-                    if led {
-                        self.reports.send(KubernetesReport::Stripped { pod: pod.name }).await;
+                    if had_label {
+                        self.reports.send(KubernetesReport::LabelRemoved { pod: pod.name }).await;
                     }
-                    return Ok(Stripped::Done { led });
+                    return Ok(Removal::Done { had_label });
                 }
-                // The pod was deleted. If there is a new one with its name, the watch reports it.
-                Err(fault) if fault.code == ApiCode::NotFound => return Ok(Stripped::Done { led: false }),
+                // The pod was deleted. If a new pod with its name gets the leader's label, the watch reports that.
+                Err(fault) if fault.code == ApiCode::NotFound => return Ok(Removal::Done { had_label: false }),
                 Err(fault) if fault.code == ApiCode::Conflict => match pods.get(Selection::Others, &pod.name).await? {
                     Some(fresh) => pod = fresh,
-                    None => return Ok(Stripped::Done { led: false }),
+                    None => return Ok(Removal::Done { had_label: false }),
                 },
                 Err(fault) => return Err(fault),
             }
@@ -224,7 +222,7 @@ impl OtherPods {
         if let Some(WatchState::NotOpen(version)) = &self.watch_state {
             match pods.watch(Selection::Others, version).await {
                 Ok(watch) => self.watch_state = Some(WatchState::Open(watch)),
-                // The changes since the list are not known, and the API server may not have them any more: list again.
+                // The API server may no longer have the changes since the list, so the next round lists the pods again.
                 Err(fault) => {
                     self.watch_state = None;
                     return Err(fault);
@@ -234,19 +232,19 @@ impl OtherPods {
         Ok(())
     }
 
-    /// Whether no other pod is known to carry the leader's label, and a watch will report one that does. Also true when
-    /// this candidate does not lead.
-    pub(super) fn are_settled(&self) -> bool {
+    /// Whether no other pod is known to carry the leader's label, and the watch that would report such a pod is open.
+    /// Also true when this candidate does not lead.
+    pub(super) fn are_correct(&self) -> bool {
         let watched = matches!(self.watch_state, Some(WatchState::Open(_)));
         self.term.is_none() || (watched && self.suspects.is_empty() && self.contested.is_empty())
     }
 
-    /// Handles a change. Returns whether there is a pod to handle, or everything must be listed again.
-    fn take(&mut self, change: Option<ObjectChange<PodMetadata>>, me: &str) -> bool {
+    /// Applies a watch event, or the watch's end (`None`). Returns whether the labeller needs another round.
+    fn apply_change(&mut self, change: Option<ObjectChange<PodMetadata>>, own_name: &str) -> bool {
         match change {
-            Some(ObjectChange::Updated(pod)) if pod.name == me => false,
+            Some(ObjectChange::Updated(pod)) if pod.name == own_name => false,
             Some(ObjectChange::Updated(pod)) => {
-                self.suspect(pod);
+                self.add_suspect(pod);
                 true
             }
             Some(ObjectChange::Gone(pod)) => {
@@ -260,29 +258,28 @@ impl OtherPods {
         }
     }
 
-    fn suspect(&mut self, pod: PodMetadata) {
+    fn add_suspect(&mut self, pod: PodMetadata) {
         let suspect = self.suspects.entry(pod.name.clone()).or_insert_with(|| Suspect { pod: pod.clone(), tries: 0 });
         suspect.pod = pod;
     }
 
-    /// Whether this pod has already lost the leader's label in this term. Also adds it to those pods.
-    fn has_been_stripped(&mut self, name: String) -> bool {
-        if self.stripped.len() >= STRIPPED_MAX {
-            self.stripped.clear();
+    /// Records that the pod has lost the leader's label, and returns whether that has happened before in this term.
+    fn is_repeated_removal(&mut self, name: String) -> bool {
+        if self.unlabelled.len() >= UNLABELLED_MAX {
+            self.unlabelled.clear();
         }
-        !self.stripped.insert(name)
+        !self.unlabelled.insert(name)
     }
 
-    /// This pod needs nothing more.
     fn mark_done(&mut self, name: &str) {
         self.suspects.remove(name);
         self.contested.remove(name);
         self.predecessor.take_if(|predecessor| predecessor.as_str() == name);
     }
 
-    /// Waits until there is something to do. Returns whether the cause is a watch that was too short to be useful.
-    /// Waits forever when this candidate does not lead.
-    pub(super) async fn wait_for_change(&mut self, me: &str) -> bool {
+    /// Waits until the labeller needs another round, and returns whether the cause is a watch that ended too soon to be
+    /// useful. Waits forever when this candidate does not lead.
+    pub(super) async fn wait_for_change(&mut self, own_name: &str) -> bool {
         loop {
             let Some(WatchState::Open(watch)) = &mut self.watch_state else {
                 if self.term.is_some() && !Protection::NoStripping.is_off() {
@@ -291,9 +288,9 @@ impl OtherPods {
                 return std::future::pending().await;
             };
             let change = watch.next().await;
-            let short = change.is_none() && watch.was_short();
-            if self.take(change, me) {
-                return short;
+            let was_short = change.is_none() && watch.was_short();
+            if self.apply_change(change, own_name) {
+                return was_short;
             }
         }
     }

@@ -19,7 +19,7 @@ const HOOK_ANNOTATIONS: [&str; 2] = ["helm.sh/hook", "argocd.argoproj.io/hook"];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KubernetesReport {
     /// The pod shows the role of this publication, or is being deleted and gets no more traffic by its label.
-    Published(OpId),
+    LabelSet(OpId),
     /// The search for pods with another lock has a new result.
     LockChecked(LockCheck),
     /// This candidate leads, but the pods that it has waited for had a term that its own does not exceed.
@@ -44,7 +44,7 @@ pub enum KubernetesReport {
     /// Calls of this kind work again.
     Recovered(ApiOperation),
     /// The leader's label was removed from another pod.
-    Stripped {
+    LabelRemoved {
         /// The pod.
         pod: String,
     },

@@ -1,4 +1,5 @@
-//! The process of a sidecar: its signals, listeners and state folder, and all that follows its election.
+//! The sidecar's main loop, which connects the election with signals, the HTTP API, the pod's label, the command and
+//! the state directory. Start with `Process::run`.
 
 mod config;
 mod error;
@@ -40,15 +41,15 @@ use crate::telemetry::report::{Reporter, warning_event};
 use crate::time::{ClockReading, Instant};
 use crate::work::{OrphanReaper, Work};
 
-/// Runs a candidate until it has stopped. Returns the command's exit code if the end of the command was the reason.
+/// Runs the sidecar until its candidate has stopped. Returns the command's exit code if that exit caused the stop.
 ///
 /// # Errors
-/// When it cannot start, or one of its tasks has ended: see [`SidecarError`].
+/// When the sidecar cannot start, or one of its tasks has ended: see [`SidecarError`].
 pub async fn run(config: Config) -> Result<Option<u8>, SidecarError> {
     start::start(&config).await?.run(&config).await
 }
 
-/// What can wake the loop.
+/// An input that wakes the main loop for one turn.
 #[expect(clippy::large_enum_variant, reason = "each value is handled at once, and none is kept")]
 enum Input {
     Tick,
@@ -62,12 +63,12 @@ struct Process {
     heartbeat: Option<Heartbeat>,
     pod_label: PodLabel,
     work: Work,
-    /// It runs a command or hooks.
+    /// Whether the sidecar runs a command or hooks.
     has_work: bool,
     orphans: OrphanReaper,
     app_probes: AppProbes,
     command_probes: Option<CommandProbes>,
-    /// `--app-health` may probe the command, which then never starts. False after a success or a warning.
+    /// Whether to warn if `--app-health` fails: it may be probing the command, which starts only after a success.
     may_await_own_command: bool,
     first_probe: watch::Sender<FirstProbe>,
     locks: SidecarLocks,
@@ -79,43 +80,43 @@ struct Process {
     unlogged: Vec<(Notice, ClockReading)>,
     signals: Signals,
     commands: mpsc::Receiver<Event>,
-    /// The listeners. They end only with an error.
+    /// The tasks that serve HTTP. They end only with an error.
     listeners: JoinSet<HttpError>,
     leader_port: Option<LeaderPort>,
-    /// Tasks that wait until the answers given out have been sent and have expired.
-    settlements: JoinSet<OpId>,
-    /// The id of a `AwaitResponseExpiry` effect that had no answer to wait for.
-    settled: Option<OpId>,
-    /// Saves lease and term for the next process.
+    /// The task, if any, that waits until all 200 responses have been sent and have expired.
+    expiry_waits: JoinSet<OpId>,
+    /// The id of an `AwaitResponseExpiry` effect that found no valid response. The next turn reports its completion.
+    expired_at_once: Option<OpId>,
+    /// Saves the lease and the term, so that a restarted sidecar can resume the term.
     state_dir: Option<StateDir>,
 }
 
 impl Process {
     async fn run(mut self, config: &Config) -> Result<Option<u8>, SidecarError> {
-        self.shared.ready();
+        self.shared.mark_ready();
         let mut next_step = self.run_effects(clock::now());
         self.write_log().await;
         while next_step == NextStep::Continue {
             let input = self.wait().await?;
-            self.shared.heartbeat();
+            self.shared.record_turn();
             next_step = self.turn(clock::now(), input);
             if next_step == NextStep::Exit {
-                // The candidate needs no more events, and `write_log` writes nothing while this is set.
-                self.settled = None;
+                // No turn follows, and `write_log` would postpone the log while this field is set.
+                self.expired_at_once = None;
             }
             self.write_log().await;
         }
         self.finish(config).await
     }
 
-    /// The candidate has stopped. The listeners still serve, so that running jobs, locks and shards can be kept and ended.
+    /// Shuts down once the candidate has stopped. The API still serves, so that jobs, named locks and shards can end.
     async fn finish(self, config: &Config) -> Result<Option<u8>, SidecarError> {
-        // The leader can then replace this deputy at once.
+        // If this sidecar is the deputy, closing its heartbeat connection lets the leader replace it at once.
         drop(self.heartbeat);
         let Self { election, app_probes, pod_label, state_dir, leader_port, mut locks, shared, .. } = self;
         let drained_by = locks.drain(clock::now().boot);
         let drain = async {
-            // A job may need named locks until its end.
+            // The named locks end after the jobs, because a job may need its locks until it has finished.
             shared.running_jobs().ended(drained_by).await;
             locks.finish().await
         };
@@ -124,19 +125,19 @@ impl Process {
             if let Some(state_dir) = state_dir {
                 state_dir.finish().await;
             }
-            // They must not last as long as the leader port or the locks: a store's open files can show that the
-            // process lives.
+            // Drop these without waiting for the leader port or the named locks, because a store's open files can tell
+            // other candidates that this process is alive.
             drop((election, app_probes));
         };
         let close_port = async {
-            let Some((port, of_port)) = leader_port.zip(config.leader_port.as_ref()) else {
+            let Some((port, port_config)) = leader_port.zip(config.leader_port.as_ref()) else {
                 return Ok::<_, SidecarError>(());
             };
-            Ok(Box::pin(port.finish(Observer::new(&config.election, of_port, random()?))).await?)
+            Ok(Box::pin(port.finish(Observer::new(&config.election, port_config, random()?))).await?)
         };
         let ((), closed, released) = tokio::select! {
             all = async { tokio::join!(leave, close_port, drain) } => all,
-            never = keep_beating(&shared) => match never {},
+            never = keep_livez_up(&shared) => match never {},
         };
         closed?;
         released?;
@@ -145,10 +146,10 @@ impl Process {
 
     /// Waits for one input. Every branch is cancel-safe.
     async fn wait(&mut self) -> Result<Input, SidecarError> {
-        if let Some(id) = self.settled.take() {
+        if let Some(id) = self.expired_at_once.take() {
             return Ok(Input::Event(Event::ResponsesExpired { id }));
         }
-        // A second Ctrl-C is for the command. Its stop has a time limit, and the lock is released after it.
+        // A second Ctrl-C is for the command, whose stop has a time limit. The sidecar must stay to release the lock.
         self.signals.exempt(if self.work.runs_command() { &[SIGINT] } else { &[] });
         tokio::select! {
             report = self.election.next_input() => Ok(match report? {
@@ -183,7 +184,7 @@ impl Process {
             report = self.shared.workers().next_report() => Ok(Input::Event(Event::Worker(report))),
             report = self.pod_label.next_report() => Ok(Input::ApiServer(report?)),
             Some(command) = self.commands.recv() => Ok(Input::Event(command)),
-            Some(settled) = self.settlements.join_next() => Ok(Input::Event(Event::ResponsesExpired { id: settled? })),
+            Some(id) = self.expiry_waits.join_next() => Ok(Input::Event(Event::ResponsesExpired { id: id? })),
             Some(ended) = self.listeners.join_next() => Err(ended?.into()),
             Some(failed) = OptionFuture::from(self.leader_port.as_mut().map(LeaderPort::failed)) => Err(failed.into()),
             died = self.locks.died() => Err(died.into()),
@@ -247,11 +248,11 @@ impl Process {
 
     fn handle_report(&mut self, now: Instant, report: KubernetesReport) -> Turn {
         if let KubernetesReport::Life(PodLife { grace_period, is_of_job }) = report {
-            // After a deletion by force, the kubelet decides how long the containers still run.
+            // A forced deletion has a grace period of zero, and the kubelet decides how long the containers still run.
             let ends_by = grace_period.filter(|time| !time.is_zero()).map(|time| now.after(time));
             return Turn::Event(Event::PodLife { ends_by, is_of_job });
         }
-        if let KubernetesReport::Published(id) = report {
+        if let KubernetesReport::LabelSet(id) = report {
             return Turn::Event(Event::LabelSet { id });
         }
         self.metrics.observe_api_server(&report);
@@ -266,11 +267,11 @@ impl Process {
         }
     }
 
-    /// Writes the log. A log line takes as long as a request, and another candidate may be waiting for the lock. So the
-    /// requests of this turn go first. If `settled` is set, the next turn may release the lock at once: the log waits
-    /// for that turn.
+    /// Logs the pending notices, after yielding so that this turn's requests to the store go first: a log line takes as
+    /// long as a request, and another candidate may be waiting for the lock. If `expired_at_once` is set, the next turn
+    /// may release the lock, so logging is postponed until after that turn.
     async fn write_log(&mut self) {
-        if self.unlogged.is_empty() || self.settled.is_some() {
+        if self.unlogged.is_empty() || self.expired_at_once.is_some() {
             return;
         }
         tokio::task::yield_now().await;
@@ -291,8 +292,8 @@ impl Process {
                         .expect("only a candidate with a heartbeat port sends one")
                         .carry_out(effect);
                 }
-                Effect::AwaitResponseExpiry(id) => self.settle_answers(id),
-                Effect::SetLabel(publication) => self.pod_label.publish(publication),
+                Effect::AwaitResponseExpiry(id) => self.await_response_expiry(id),
+                Effect::SetLabel(update) => self.pod_label.set(update),
                 Effect::StartWork { id, term, until } => self.work.start(id, term, until),
                 Effect::ExtendWork { id, until } => self.work.extend(id, until),
                 Effect::DrainWork { id, kill_at } => self.work.drain(id, kill_at),
@@ -319,28 +320,28 @@ impl Process {
         NextStep::Continue
     }
 
-    fn settle_answers(&mut self, id: OpId) {
-        // An earlier wait can outlast its drain, and would then follow the owner of the next term.
-        self.settlements = JoinSet::new();
-        let promises = Arc::clone(self.shared.promises());
-        let mut settled = Box::pin(async move { promises.settled().await });
-        if settled.as_mut().now_or_never().is_some() {
-            self.settled = Some(id);
+    fn await_response_expiry(&mut self, id: OpId) {
+        // Abort an earlier wait that has outlasted its step-down, or it would go on to wait for the next term's owner.
+        self.expiry_waits = JoinSet::new();
+        let responses = Arc::clone(self.shared.valid_responses());
+        let mut expired = Box::pin(async move { responses.all_expired().await });
+        if expired.as_mut().now_or_never().is_some() {
+            self.expired_at_once = Some(id);
             return;
         }
-        self.settlements.spawn(async move {
-            settled.await;
+        self.expiry_waits.spawn(async move {
+            expired.await;
             id
         });
     }
 
-    /// Forwards the signal to the command first. Then does what the signal means for bellwether.
+    /// Forwards the signal to the command, and then handles it in the sidecar.
     fn handle_signal(&mut self, now: Instant, signal: Signal) -> Turn {
         self.work.forward(signal.number(), matches!(signal, Signal::Stop(_)));
         match signal {
             Signal::Stop(_) => {
                 self.app_probes.stopping(StopReason::Signal);
-                // A command or a hook may need locks and shards while it ends. Then their drain begins after the candidate.
+                // A command or hook may need named locks and shards while it stops. In that case `finish` drains them.
                 if !self.has_work {
                     self.locks.drain(now);
                 }
@@ -364,10 +365,10 @@ impl Process {
 }
 
 /// Keeps `/livez` at 200 after the loop has ended.
-async fn keep_beating(shared: &Shared) -> Infallible {
+async fn keep_livez_up(shared: &Shared) -> Infallible {
     loop {
         tokio::time::sleep(TURN_INTERVAL_MAX).await;
-        shared.heartbeat();
+        shared.record_turn();
     }
 }
 

@@ -27,7 +27,7 @@ use crate::ids::{Address, Nonce};
 use crate::input::HumanDuration;
 use crate::jobs::Jobs;
 use crate::leader_port::{self, BoundPort, LeaderPortConfig};
-use crate::pod::{Contender, PodLabel, PodLabelConfig};
+use crate::pod::{CandidateInfo, PodLabel, PodLabelConfig};
 use crate::signals::{Signals, restore_default_sigchld};
 use crate::survey::{Obstacles, StoreReader, Suspicion, warn_of_long_waits, warn_of_missing_holder};
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
@@ -58,7 +58,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let (saves_state, key) = (state_dir.is_some(), peer.as_ref().map(|peer| peer.key));
     let settings = Settings { nonce, recovery: recovery.clone(), saves_state, heartbeat: peer, ..settings(config)? };
     let election = Election::new(lock, settings);
-    let pod_label = PodLabel::start(&config.pod_label, contender(config, &election));
+    let pod_label = PodLabel::start(&config.pod_label, candidate_info(config, &election));
     let metrics = Metrics::new(&me.name().name, &me.timings, api_server_use(config));
     let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
     let heartbeat = heartbeat_port.zip(key).zip(metrics.heartbeat_refusals());
@@ -70,7 +70,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let reader = StoreReader::new(Arc::clone(&me.store), me.timings, config.lock_flags.clone());
     let clients = StoreClients { jobs, locks: locks.client.clone(), reader: Arc::clone(&reader) };
     let shared = Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), clients);
-    shared.promises().inherit(&recovery);
+    shared.valid_responses().inherit(&recovery);
     let app_probes = start_probes(config, &recovery);
     log_start(config, &local_api, &telemetry);
     Reporter::announce_label(&config.pod_label);
@@ -100,8 +100,8 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         commands,
         listeners,
         leader_port,
-        settlements: JoinSet::new(),
-        settled: None,
+        expiry_waits: JoinSet::new(),
+        expired_at_once: None,
         state_dir,
     })
 }
@@ -214,9 +214,9 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
     );
 }
 
-fn contender(config: &Config, election: &Election) -> Contender {
+fn candidate_info(config: &Config, election: &Election) -> CandidateInfo {
     let ElectionConfig { identity, part, epoch, .. } = config.election.clone();
-    Contender { identity, part, epoch, runs_command: config.runs_a_command(), views: election.views() }
+    CandidateInfo { identity, part, epoch, runs_command: config.runs_a_command(), views: election.views() }
 }
 
 fn settings(config: &Config) -> Result<Settings, SidecarError> {

@@ -143,11 +143,11 @@ async fn a_client_that_does_not_read_is_disconnected_and_stops_delaying_a_releas
     greedy.send(get("/status").repeat(1000).as_bytes()).await?;
     let mut polling = sidecar.client().await?;
     polling.assert_answered(200).await?;
-    let promises = sidecar.shared.promises();
-    let at_once = tokio::time::timeout(Duration::from_millis(100), promises.settled()).await;
+    let responses = sidecar.shared.valid_responses();
+    let at_once = tokio::time::timeout(Duration::from_millis(100), responses.all_expired()).await;
     assert!(at_once.is_err(), "some answers have not been sent yet");
     polling.assert_answered(200).await?;
-    tokio::time::timeout(PATIENCE, promises.settled()).await?;
+    tokio::time::timeout(PATIENCE, responses.all_expired()).await?;
     assert!(elapsed(asked) >= limits.request, "released after {:?}, before the request timeout", elapsed(asked));
     polling.assert_answered(200).await
 }

@@ -98,7 +98,7 @@ async fn the_release_waits_for_an_event_of_a_leader() -> Result<()> {
     let sidecar = Sidecar::showing(standby()).await?;
     let mut events = Events::open(sidecar.api, &[]).await?;
     events.next().await?;
-    assert!(sidecar.is_settled(), "an event of a standby does not delay a release");
+    assert!(sidecar.all_expired(), "an event of a standby does not delay a release");
     sidecar.publish(leading());
     assert_eq!(events.next().await?.json()["leading"], true);
     sidecar.assert_release_waits_a_second("the event");
@@ -195,7 +195,7 @@ async fn sent_after_the_release() -> Result<String> {
     let unread = UnreadStream::start(LocalApi::LIMITS).await?;
     advance(Duration::from_secs(1));
     unread.sidecar.publish(standby());
-    ensure!(unread.sidecar.is_settled(), "the lock can be released");
+    ensure!(unread.sidecar.all_expired(), "the lock can be released");
     ensure!(
         sent_so_far(&unread.socket)?.contains(r#""leading":true"#),
         "the leader's event was sent before the release"

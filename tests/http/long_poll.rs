@@ -140,7 +140,7 @@ async fn a_poll_delays_the_release_only_by_its_answer() -> Result<()> {
     let sidecar = Sidecar::showing(standby()).await?;
     let mut client = sidecar.client().await?;
     client.wait(&sidecar, "GET", &next_change_query(&sidecar).await?).await?;
-    assert!(sidecar.is_settled(), "a poll that waits is no answer in progress");
+    assert!(sidecar.all_expired(), "a poll that waits is no answer in progress");
     sidecar.publish(leading());
     assert_eq!(client.answer(false).await?.json()["valid_for_ms"], 1000);
     sidecar.assert_release_waits_a_second("the answer");

@@ -290,10 +290,10 @@ impl DocumentedAnswers {
     async fn ask_for_telemetry(&mut self) -> Result<()> {
         self.ask_both("/metrics", 200).await?;
         self.ask_both("/readyz", 503).await?;
-        self.sidecar.shared.ready();
+        self.sidecar.shared.mark_ready();
         self.ask_both("/readyz", 200).await?;
         self.ask_both("/readyz?gate=other", 400).await?;
-        self.sidecar.shared.heartbeat();
+        self.sidecar.shared.record_turn();
         self.ask_both("/livez", 200).await?;
         advance(Duration::from_secs(11));
         self.ask_both("/livez", 503).await

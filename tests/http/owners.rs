@@ -74,11 +74,11 @@ async fn the_release_waits_for_the_answer_of_an_owner_until_that_owner_gives_it_
     sidecar.publish(leading());
     assert_eq!(sidecar.status_of("a").await?, 200);
     sidecar.publish(standby());
-    let mut settled = std::pin::pin!(sidecar.shared.promises().settled());
+    let mut expired = std::pin::pin!(sidecar.shared.valid_responses().all_expired());
     sidecar.give_back("b").await?;
-    assert!(settled.as_mut().now_or_never().is_none(), "a still relies on its answer");
+    assert!(expired.as_mut().now_or_never().is_none(), "a still relies on its answer");
     sidecar.give_back("a").await?;
-    assert!(settled.now_or_never().is_some());
+    assert!(expired.now_or_never().is_some());
     Ok(())
 }
 
@@ -94,12 +94,12 @@ async fn a_planned_stop_waits_for_the_acting_owner_while_it_keeps_asking() -> Re
         assert_eq!(sidecar.status_of("a").await?, 200);
         let owner_drain = leading().lead.map(|lead| OwnerDrain { began: clock().boot, until: lead.until });
         sidecar.publish(View { owner_drain, ..standby() });
-        let mut settled = std::pin::pin!(sidecar.shared.promises().settled());
+        let mut expired = std::pin::pin!(sidecar.shared.valid_responses().all_expired());
         assert_eq!((time_of("a").await?, time_of("b&stop_within=1m").await?), (None, None));
         for _ in 0..4 {
             assert_eq!(time_of("a&stop_within=1m").await?, Some(1000));
             advance(VALIDITY / 2);
-            assert!(settled.as_mut().now_or_never().is_none());
+            assert!(expired.as_mut().now_or_never().is_none());
         }
         match ending {
             "gives back" => sidecar.give_back("a").await?,
@@ -110,7 +110,7 @@ async fn a_planned_stop_waits_for_the_acting_owner_while_it_keeps_asking() -> Re
             }
         }
         assert_eq!(time_of("a&stop_within=1m").await?, None, "{ending}");
-        settled.await;
+        expired.await;
     }
     Ok(())
 }

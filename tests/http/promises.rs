@@ -47,7 +47,7 @@ async fn the_release_waits_for_every_answer_of_a_leader_and_for_none_of_a_standb
         let (sidecar, mut client) = answered(compat, path).await?;
         sidecar.assert_release_waits_a_second(&format!("{compat:?} {path}"));
         assert!(client.get(path).await?.body.contains(OTHER), "{compat:?} {path}");
-        assert!(sidecar.is_settled(), "{compat:?} {path}");
+        assert!(sidecar.all_expired(), "{compat:?} {path}");
     }
     Ok(())
 }
@@ -60,7 +60,7 @@ async fn the_release_does_not_wait_for_answers_that_promise_nothing() -> Result<
         assert_eq!(client.get(path).await?.status, status);
     }
     assert_eq!(Client::tcp(sidecar.telemetry).await?.get("/metrics").await?.status, 200);
-    assert!(sidecar.is_settled());
+    assert!(sidecar.all_expired());
     Ok(())
 }
 
@@ -70,7 +70,7 @@ async fn without_validity_there_is_nothing_to_wait_for_once_an_answer_has_left()
         Sidecar::start_with(leading(), Options { answer_validity: Duration::ZERO, ..Options::default() }).await?;
     let answer = sidecar.get("/leader").await?;
     assert_eq!((answer.status, &answer.json()["valid_for_ms"]), (200, &0.into()));
-    assert!(sidecar.is_settled());
+    assert!(sidecar.all_expired());
     Ok(())
 }
 
@@ -101,7 +101,7 @@ async fn an_answer_that_waits_for_a_slow_client_is_not_sent_after_the_lead() -> 
     socket.set_nonblocking(true)?;
     fill(&socket).await?;
     advance(Duration::from_secs(1));
-    assert!(!sidecar.is_settled(), "an answer waits to be written");
+    assert!(!sidecar.all_expired(), "an answer waits to be written");
     sidecar.publish(standby());
     let before = sent_so_far(&socket)?;
     assert!(before.contains(r#""leading":true"#));

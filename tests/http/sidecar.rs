@@ -201,8 +201,8 @@ impl Sidecar {
     }
 
     /// Whether the lock could be released now.
-    pub fn is_settled(&self) -> bool {
-        self.shared.promises().settled().now_or_never().is_some()
+    pub fn all_expired(&self) -> bool {
+        self.shared.valid_responses().all_expired().now_or_never().is_some()
     }
 
     /// Ends the lead, and checks that the release waits exactly as long as the last answer is valid.
@@ -210,9 +210,9 @@ impl Sidecar {
     pub fn assert_release_waits(&self, validity: Duration, answer: &str) {
         self.publish(standby());
         advance(validity.saturating_sub(Duration::from_millis(1)));
-        assert!(!self.is_settled(), "{answer} is still valid");
+        assert!(!self.all_expired(), "{answer} is still valid");
         advance(Duration::from_millis(1));
-        assert!(self.is_settled(), "{answer} has expired");
+        assert!(self.all_expired(), "{answer} has expired");
     }
 
     /// The same for the default of `--answer-validity`.

@@ -52,7 +52,7 @@ async fn a_thousand_streams_delay_no_poll_and_one_more_is_refused_until_another_
         sidecar.client().await?.assert_answered(503).await?;
         // A release waits for the promise of one second, and for nothing else.
         advance(Duration::from_secs(1));
-        assert!(sidecar.is_settled(), "round {round}");
+        assert!(sidecar.all_expired(), "round {round}");
     }
     for events in &mut reading {
         while events.next_event().await?.json()["state"] != "standby" {}

@@ -31,7 +31,7 @@ async fn it_is_alive_as_long_as_the_driver_runs() -> Result<()> {
     advance(Duration::from_millis(1500));
     let stuck = client.get("/livez").await?;
     assert_eq!((stuck.status, &stuck.json()["error"]), (503, &"the main loop has been stuck for 11 s".into()));
-    sidecar.shared.heartbeat();
+    sidecar.shared.record_turn();
     assert_eq!(client.get("/livez").await?.status, 200);
     Ok(())
 }
@@ -41,7 +41,7 @@ async fn once_ready_it_stays_ready_whatever_the_election_does() -> Result<()> {
     let sidecar = Sidecar::start().await?;
     let mut client = Client::tcp(sidecar.telemetry).await?;
     assert_eq!(client.get("/readyz").await?.status, 503);
-    sidecar.shared.ready();
+    sidecar.shared.mark_ready();
     for view in [standby(), leading(), jeopardy()] {
         sidecar.publish(view);
         assert_eq!(client.get("/readyz").await?.status, 200);

@@ -22,7 +22,7 @@ async fn the_release_waits_only_as_long_as_a_client_has_asked_on_every_route() -
         let (sidecar, _client) = answered(compat, &with_validity(target, "100ms")).await?;
         sidecar.assert_release_waits(SHORT, &format!("{compat:?} {target}"));
         let (sidecar, _client) = answered(compat, &with_validity(target, "0s")).await?;
-        assert!(sidecar.is_settled(), "{compat:?} {target}");
+        assert!(sidecar.all_expired(), "{compat:?} {target}");
     }
     for (compat, path) in [(None, "/events"), (Some(Compat::Nais), "/sse")] {
         let sidecar = Sidecar::start_with(leading(), Options { compat, ..Options::default() }).await?;
@@ -93,7 +93,7 @@ async fn a_wrong_value_is_refused_with_the_reason_and_promises_nothing() -> Resu
             let is_explained = error.starts_with(&format!("valid_for: {value:?} {why}"));
             assert!(answer.status == 400 && is_explained, "{compat:?} {target}: {answer:?}");
         }
-        assert!(sidecar.is_settled(), "{compat:?} {target}");
+        assert!(sidecar.all_expired(), "{compat:?} {target}");
     }
     Ok(())
 }

@@ -7,10 +7,10 @@
 //! **No release waits for a stream.** An event that says "I lead" is an answer like a 200. So two conditions must hold
 //! before the lock is released: every answer from a view that leads has been sent, and its promise has expired.
 //!
-//! The order guard → view → clock → promise is that of [`Promises`](super::Promises). One call of
+//! The order guard → view → clock → promise is that of [`ValidResponses`](super::ValidResponses). One call of
 //! [`Events::poll_write`] does all four steps and the write. The socket takes bytes in that call or it does not, and
-//! the guard is given back before the call returns. So no guard is held while a client does not read, and `settled()`
-//! never waits for a stream longer than one system call takes. After the call there are three cases:
+//! the guard is given back before the call returns. So no guard is held while a client does not read, and
+//! `all_expired()` never waits for a stream longer than one system call takes. After the call there are three cases:
 //! * The socket has the whole event. Its promise is recorded. It lasts as long as that of a 200 at the same moment.
 //! * The socket has taken nothing. Nothing was promised. The event is dropped, and the next call writes a new one.
 //! * The socket has a part of the event. The promise is recorded as well. Later calls write the rest. Each takes its
@@ -102,7 +102,7 @@ impl Events {
     /// explains why the guard is taken and given back here.
     fn poll_write(&mut self, cx: &mut Context<'_>, io: &mut WatchedStream) -> Poll<io::Result<WriteOutcome>> {
         let shared = Arc::clone(&self.shared);
-        let guard = shared.promises().guard();
+        let guard = shared.valid_responses().guard();
         loop {
             let view = shared.view();
             let snapshot = shared.snapshot(&view).limited_to(self.asked);
@@ -128,7 +128,7 @@ impl Events {
                 }
             };
             if let Some(leading) = snapshot.leading().filter(|leading| Some(leading.term) == term) {
-                guard.promise(leading.promised);
+                guard.record_expiry(leading.promised);
             }
             self.head_sent = true;
             if sent + left == bytes.len() {

@@ -149,7 +149,7 @@ async fn the_rest_of_an_event_is_sent_while_its_term_lasts() {
 async fn a_partly_sent_event_does_not_delay_a_release() {
     let half = PartlySentEvent::new().await;
     half.view.send_replace(test_view(false));
-    assert!(half.events.shared.promises().settled().now_or_never().is_some());
+    assert!(half.events.shared.valid_responses().all_expired().now_or_never().is_some());
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
 
 use crate::api::answer::LeaderBody;
-use crate::api::connection::{AnswerExtension, record_promise};
+use crate::api::connection::{PendingExtension, record_validity};
 use crate::api::owner_request::refuse_owner;
 use crate::api::query::{bad_request, query_pairs, truncated};
 use crate::api::refusal::{Refusal, json};
@@ -31,7 +31,7 @@ struct CheckQuery {
 
 pub(super) async fn check(
     State(shared): State<Arc<Shared>>,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     asked: AskedValidity,
     uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
@@ -40,7 +40,7 @@ pub(super) async fn check(
     let view = shared.view();
     let snapshot = shared.snapshot(&view).limited_to(asked);
     let leading = snapshot.leading().filter(|leading| query.is_about(leading.term));
-    record_promise(&answer, leading);
+    record_validity(&pending, leading);
     let status = if leading.is_some() { StatusCode::OK } else { StatusCode::PRECONDITION_FAILED };
     Ok(with_term_headers(json(status, &LeaderBody::of(&snapshot, leading.is_some())), &snapshot))
 }

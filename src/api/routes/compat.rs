@@ -15,7 +15,7 @@ use super::fallback::wrong_method;
 use super::status::name;
 use crate::api::answer::{NameBody, ViewSnapshot};
 use crate::api::config::Compat;
-use crate::api::connection::{AnswerExtension, record_promise};
+use crate::api::connection::{PendingExtension, record_validity};
 use crate::api::event_source::EventContent;
 use crate::api::shared::Shared;
 use crate::api::term_headers::with_term_headers;
@@ -40,12 +40,12 @@ pub(super) fn add_routes(ours: Router<Arc<Shared>>, compat: Compat) -> Router<Ar
 /// `/health` of instana's sidecar: whether a leader is known, this candidate or another.
 async fn health(
     State(shared): State<Arc<Shared>>,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     asked: AskedValidity,
 ) -> Response<Body> {
     let view = shared.view();
     let snapshot = shared.snapshot(&view).limited_to(asked);
-    record_promise(&answer, snapshot.leading_by_name());
+    record_validity(&pending, snapshot.leading_by_name());
     let (status, text) = match snapshot.leader() {
         Some(leader) => (StatusCode::OK, format!("Valid leader set: &{{{}}}", leader.identity)),
         None => (StatusCode::INTERNAL_SERVER_ERROR, "Invalid leader".to_owned()),
@@ -57,12 +57,12 @@ async fn health(
 /// `/sse` of nais' elector: the body of `/` as an event without a type, at first and after each change.
 async fn sse(
     State(shared): State<Arc<Shared>>,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     asked: AskedValidity,
     request: Request<Body>,
 ) -> Response<Body> {
     let (request, _no_body) = request.into_parts();
     let write_event =
         |snapshot: &ViewSnapshot<'_>| EventContent::json(None, &NameBody::of(snapshot), snapshot.leading_by_name());
-    stream(&shared, &answer, &request, RequestPath::Other, BARE_HEARTBEAT, asked, Box::new(write_event)).await
+    stream(&shared, &pending, &request, RequestPath::Other, BARE_HEARTBEAT, asked, Box::new(write_event)).await
 }

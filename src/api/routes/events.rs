@@ -10,7 +10,7 @@ use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 
 use crate::api::answer::{LeaderBody, ViewSnapshot};
-use crate::api::connection::{AnswerExtension, AnswerInProgress};
+use crate::api::connection::{PendingExtension, PendingResponse};
 use crate::api::detached::Detached;
 use crate::api::event_source::{EventContent, EventWriter, Events};
 use crate::api::owner_request::refuse_owner;
@@ -33,7 +33,7 @@ const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("text/event-stream");
 /// `/events`
 pub(super) async fn events(
     State(shared): State<Arc<Shared>>,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     asked: AskedValidity,
     request: Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
@@ -44,14 +44,14 @@ pub(super) async fn events(
         let leading = snapshot.leading().filter(|_| is_addressed);
         EventContent::json(Some("leader"), &LeaderBody::of(snapshot, is_addressed).into_event_body(), leading)
     };
-    Ok(stream(&shared, &answer, &request, RequestPath::Events, HEARTBEAT, asked, Box::new(write_event)).await)
+    Ok(stream(&shared, &pending, &request, RequestPath::Events, HEARTBEAT, asked, Box::new(write_event)).await)
 }
 
 /// Answers with an event stream. `write_event` writes an event from the newest view, at first and after each change
 /// of the version. Returns only for HEAD requests and refusals. Otherwise the stream takes the connection over.
 pub(super) async fn stream(
     shared: &Arc<Shared>,
-    answer: &Arc<AnswerInProgress>,
+    pending: &Arc<PendingResponse>,
     request: &Parts,
     path: RequestPath,
     heartbeat: &'static [u8],
@@ -82,5 +82,5 @@ pub(super) async fn stream(
         head_sent: false,
         outgoing: None,
     };
-    match answer.detach(Detached::Events(Box::new(events), slot)).await {}
+    match pending.detach(Detached::Events(Box::new(events), slot)).await {}
 }

@@ -1,4 +1,10 @@
-//! `/leader`: answers at once, or waits until the answer changes.
+//! `GET /leader`: responds with 200 if this sidecar leads and with 503 if not, at once or as a long poll that waits for
+//! a change. Start with [`poll`], which parses the request, and `current_response`, which decides the status.
+//!
+//! Every request reads the clock and compares it with the leadership deadline in the published view. So a stuck
+//! election loop cannot keep the status at 200: the deadline passes unless the loop extends it. Because the deadline
+//! can also pass after the status was decided, `WatchedStream::check_before_write` in `api/watched.rs` checks it again
+//! before each write to the socket.
 
 use std::convert::Infallible;
 use std::future::Pending;
@@ -11,8 +17,8 @@ use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 
 use super::owners::{grant, prolong};
-use crate::api::cached_answer::OwnerFields;
-use crate::api::connection::{AnswerExtension, AnswerInProgress, record_promise};
+use crate::api::cached_response::OwnerFields;
+use crate::api::connection::{PendingExtension, PendingResponse, record_validity};
 use crate::api::detached::{Detached, ResumedPoll, WaitingPoll};
 use crate::api::owner_request::OwnerRequest;
 use crate::api::query::{Pair, bad_request, query_pairs, truncated};
@@ -23,36 +29,34 @@ use crate::api::validity::AskedValidity;
 use crate::input::{HumanDuration, parse_duration};
 use crate::telemetry::metrics::PushKind;
 
-/// The longest wait. A client that wants to wait longer sends a new request, and so learns whether the sidecar is still
-/// alive. Proxies rarely keep a silent connection open for longer.
+/// The limit for `?wait=`. A client that wants to wait longer sends a new request, and so learns whether the sidecar is
+/// still alive. Proxies rarely keep a silent connection open for longer.
 const WAIT_MAX: Duration = Duration::from_mins(5);
-/// When too many polls wait, a further one is answered at once. It may come back after a second, like the polls of a
-/// client that cannot wait.
+/// The seconds after which a client may poll again, if it got its response at once because too many long polls wait.
 const RETRY_AFTER: HeaderValue = HeaderValue::from_static("1");
 
-/// The parameters of the query.
 #[derive(Debug)]
 struct LeaderQuery {
-    /// Whether every `identity` in the query names this sidecar. True if there is none.
+    /// Whether every `identity` parameter names this sidecar, or there is none. If not, the status is 503.
     is_addressed: bool,
     wait: Duration,
-    /// The version that the client has seen.
+    /// The version of the last response that the client has seen. A long poll waits while this version is current.
     seen: Option<String>,
 }
 
-/// The response to a poll, unless the poll waits outside of HTTP.
+/// The result of [`poll`]. `Waits` never completes, because a long poll's connection is taken away from hyper.
 pub(in crate::api) enum Polled {
     Now(Response<Body>),
     Waits(Pending<Infallible>),
 }
 
-/// Only `HEAD` comes this way. For `GET` the server calls [`poll`] itself, because the router costs as much as the answer.
+/// Handles `HEAD /leader`. For `GET`, the server calls [`poll`] directly, because routing costs as much as responding.
 pub(super) async fn leader(
     State(shared): State<Arc<Shared>>,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     request: Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
-    let polled = poll(&shared, &answer, &request)?;
+    let polled = poll(&shared, &pending, &request)?;
     match polled {
         Polled::Now(response) => Ok(response),
         Polled::Waits(detached) => match detached.await {},
@@ -61,51 +65,51 @@ pub(super) async fn leader(
 
 pub(in crate::api) fn poll<B>(
     shared: &Arc<Shared>,
-    answer: &AnswerInProgress,
+    pending: &PendingResponse,
     request: &Request<B>,
 ) -> Result<Polled, Refusal> {
-    if let Some(waited) = request.extensions().get::<ResumedPoll>() {
-        return Ok(Polled::Now(current_answer(shared, answer, waited)));
+    if let Some(resumed) = request.extensions().get::<ResumedPoll>() {
+        return Ok(Polled::Now(current_response(shared, pending, resumed)));
     }
     let pairs: Vec<_> = query_pairs(request.uri()).collect();
     let (asked, query) = (AskedValidity::read(&pairs)?, LeaderQuery::read(&pairs, shared.info.identity.as_str())?);
-    let of_owner = OwnerRequest::read(shared, answer.peer(), request, pairs)?;
+    let of_owner = OwnerRequest::read(shared, pending.peer(), request, pairs)?;
     let poll = ResumedPoll { is_addressed: query.is_addressed, asked, of_owner };
     let owner = poll.of_owner.as_ref().map(|request| &request.owner);
-    // A client that has not seen the current version gets it at once.
+    // A client that has not seen the current version gets its response without waiting.
     let waits_with = query.seen.filter(|_| !query.wait.is_zero());
-    let seen = waits_with.and_then(|seen| Some(shared.version_for(owner).0).filter(|present| present.matches(&seen)));
+    let seen = waits_with.and_then(|seen| Some(shared.version_for(owner).0).filter(|current| current.matches(&seen)));
     let Some(seen) = seen else {
-        return Ok(Polled::Now(current_answer(shared, answer, &poll)));
+        return Ok(Polled::Now(current_response(shared, pending, &poll)));
     };
     refuse_other_sites(request.headers())?;
     let Some(slot) = shared.push_slots.take(PushKind::Polls) else {
-        // The current answer, at once: a refusal would tell a leader that it does not lead.
-        let mut response = current_answer(shared, answer, &poll);
+        // Too many long polls wait. Respond at once, because an error status would tell a leader that it does not lead.
+        let mut response = current_response(shared, pending, &poll);
         response.headers_mut().insert(header::RETRY_AFTER, RETRY_AFTER);
         return Ok(Polled::Now(response));
     };
     let wait = WaitingPoll::new(shared, request, poll, seen, query.wait);
-    Ok(Polled::Waits(answer.detach(Detached::WaitingPoll(wait, slot))))
+    Ok(Polled::Waits(pending.detach(Detached::WaitingPoll(wait, slot))))
 }
 
-fn current_answer(shared: &Shared, answer: &AnswerInProgress, poll: &ResumedPoll) -> Response<Body> {
+fn current_response(shared: &Shared, pending: &PendingResponse, poll: &ResumedPoll) -> Response<Body> {
     let view = shared.view();
     let mut snapshot = shared.snapshot(&view).limited_to(poll.asked);
     let (now, mut leading) = (snapshot.boot(), snapshot.leading().filter(|_| poll.is_addressed));
-    let mut of_owner = None;
+    let mut owner_fields = None;
     if let Some(OwnerRequest { owner, arrived, stop_within }) = &poll.of_owner {
         let stopping_for = snapshot.stopping_for(*stop_within, poll.asked).filter(|_| poll.is_addressed);
         let stopping_for = stopping_for.filter(|time| prolong(shared, owner, now, now.after(*time)));
-        of_owner = Some(OwnerFields { owner, waited: now.since(*arrived), stopping_for });
-        leading = leading.filter(|leading| grant(shared, answer, owner, now, *leading));
-        snapshot = snapshot.for_owner(shared.promises().refuses(owner, now).is_some());
+        owner_fields = Some(OwnerFields { owner, waited: now.since(*arrived), stopping_for });
+        leading = leading.filter(|leading| grant(shared, pending, owner, now, *leading));
+        snapshot = snapshot.for_owner(shared.valid_responses().refuses(owner, now).is_some());
     } else {
-        record_promise(answer, leading);
+        record_validity(pending, leading);
     }
-    let cached = shared.cached_answer(&view, &snapshot, leading.is_some());
+    let cached = shared.cached_response(&view, &snapshot, leading.is_some());
     let mut response =
-        Response::new(cached.body(leading.map_or(Duration::ZERO, |leading| leading.valid_for), of_owner));
+        Response::new(cached.body(leading.map_or(Duration::ZERO, |leading| leading.valid_for), owner_fields));
     *response.status_mut() = if leading.is_some() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     response.headers_mut().clone_from(&cached.headers);
     response

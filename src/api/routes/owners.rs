@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 
 use crate::api::answer::Leading;
-use crate::api::connection::AnswerInProgress;
+use crate::api::connection::PendingResponse;
 use crate::api::query::{Parameters, read_owner};
 use crate::api::refusal::Refusal;
 use crate::api::sender::Allowed;
@@ -16,12 +16,12 @@ use crate::time::Instant;
 use crate::workers::{WorkerLoss, Workers};
 
 /// Records the promise of an answer to this owner, unless another one acts. Returns whether the owner may act.
-pub(super) fn grant(shared: &Shared, answer: &AnswerInProgress, owner: &Owner, now: Instant, leading: Leading) -> bool {
-    if !shared.promises().promise_to(owner, now, leading.promised) {
+pub(super) fn grant(shared: &Shared, pending: &PendingResponse, owner: &Owner, now: Instant, leading: Leading) -> bool {
+    if !shared.valid_responses().grant_to(owner, now, leading.promised) {
         return false;
     }
     // The promise is recorded for the owner alone, because it can end early.
-    answer.record_leading_answer(now, leading.term);
+    pending.record_leading(now, leading.term);
     if leading.promised > now {
         shared.workers().update(|workers, now| workers.on_answer(owner, now, leading.promised));
     }
@@ -30,7 +30,7 @@ pub(super) fn grant(shared: &Shared, answer: &AnswerInProgress, owner: &Owner, n
 
 /// Makes a planned stop wait for this owner until `end`, if it still acts. Returns whether it does.
 pub(super) fn prolong(shared: &Shared, owner: &Owner, now: Instant, end: Instant) -> bool {
-    let still_acts = shared.promises().prolong(owner, now, end);
+    let still_acts = shared.valid_responses().prolong(owner, now, end);
     if still_acts {
         shared.workers().update(|workers, now| workers.on_answer(owner, now, end));
     }
@@ -47,7 +47,7 @@ pub(super) async fn give_back(
         Parameters::of(&uri, &["owner", "outcome", "exited"], "?owner=<the id that got the answers>")?.each_once()?;
     let (owner, loss) = (read_owner(&query)?, query.read("outcome", read_outcome)?.flatten());
     let has_exited = query.read("exited", read_exited)?.is_some();
-    if shared.promises().give_back(&owner) {
+    if shared.valid_responses().forget_owner(&owner) {
         shared.workers().update(|workers, now| workers.on_give_back(&owner, loss, now));
         if loss == Some(WorkerLoss::Failed) {
             shared.metrics.count_worker_failure();

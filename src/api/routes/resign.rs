@@ -12,7 +12,7 @@ use serde::Serialize;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;
 
-use crate::api::connection::AnswerExtension;
+use crate::api::connection::PendingExtension;
 use crate::api::detached::{Detached, WaitingTake};
 use crate::api::listener::Peer;
 use crate::api::query::{bad_request, query_pairs, truncated};
@@ -70,7 +70,7 @@ pub(super) async fn resign(
     State(shared): State<Arc<Shared>>,
     _allowed: Allowed,
     Extension(peer): Extension<Peer>,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     http: axum::http::Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
     let parameters = parameters(http.uri())?;
@@ -78,7 +78,7 @@ pub(super) async fn resign(
     let slot = parameters.to.as_ref().and_then(|_| shared.push_slots.take(PushKind::Locks));
     let response = async move { step_down(&shared, peer, parameters).await.into_response() };
     let Some(slot) = slot else { return Ok(response.await) };
-    match answer.detach(Detached::WaitingTake(WaitingTake::new(&http, "/resign", response), slot)).await {}
+    match pending.detach(Detached::WaitingTake(WaitingTake::new(&http, "/resign", response), slot)).await {}
 }
 
 async fn step_down(

@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::{Response, StatusCode};
 
 use crate::api::answer::NameBody;
-use crate::api::connection::{AnswerExtension, record_promise};
+use crate::api::connection::{PendingExtension, record_validity};
 use crate::api::refusal::{Refusal, json};
 use crate::api::shared::Shared;
 use crate::api::status::{StatusBody, StoredStatusBody};
@@ -17,23 +17,23 @@ use crate::api::validity::AskedValidity;
 
 pub(super) async fn name(
     State(shared): State<Arc<Shared>>,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     asked: AskedValidity,
 ) -> Response<Body> {
     let view = shared.view();
     let snapshot = shared.snapshot(&view).limited_to(asked);
-    record_promise(&answer, snapshot.leading_by_name());
+    record_validity(&pending, snapshot.leading_by_name());
     with_term_headers(json(StatusCode::OK, &NameBody::of(&snapshot)), &snapshot)
 }
 
 pub(super) async fn status(
     State(shared): State<Arc<Shared>>,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     asked: AskedValidity,
 ) -> Response<Body> {
     let view = shared.view();
     let snapshot = shared.snapshot(&view).limited_to(asked);
-    record_promise(&answer, snapshot.leading());
+    record_validity(&pending, snapshot.leading());
     with_term_headers(json(StatusCode::OK, &StatusBody::of(&snapshot, shared.locks.counts().is_some())), &snapshot)
 }
 

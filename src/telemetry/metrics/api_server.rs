@@ -107,14 +107,14 @@ impl LabelMetrics {
             }
             KubernetesReport::Synced(synced) => self.synced.set(i64::from(*synced)),
             KubernetesReport::Failed(_)
-            | KubernetesReport::Published(_)
+            | KubernetesReport::LabelSet(_)
             | KubernetesReport::LockChecked(_)
             | KubernetesReport::TermFell { .. }
             | KubernetesReport::LeaderUnlabelled(_)
             | KubernetesReport::PodReady(_)
             | KubernetesReport::Life(_)
             | KubernetesReport::Recovered(_)
-            | KubernetesReport::Stripped { .. }
+            | KubernetesReport::LabelRemoved { .. }
             | KubernetesReport::Repaired
             | KubernetesReport::Contended
             | KubernetesReport::Replaced

@@ -52,7 +52,7 @@ impl LabelReporter {
 
     pub(super) fn report(&mut self, report: &KubernetesReport) {
         match report {
-            KubernetesReport::Published(_) | KubernetesReport::PodReady(_) | KubernetesReport::Life(_) => {}
+            KubernetesReport::LabelSet(_) | KubernetesReport::PodReady(_) | KubernetesReport::Life(_) => {}
             KubernetesReport::LockChecked(check) => self.lock_checked(check),
             KubernetesReport::TermFell { .. } | KubernetesReport::LeaderUnlabelled(_) => {
                 warn!("{}", report.warning().unwrap_or_default());
@@ -63,7 +63,7 @@ impl LabelReporter {
             KubernetesReport::Synced(synced) => self.synced(*synced),
             KubernetesReport::Failed(fault) => self.failed(fault),
             KubernetesReport::Recovered(operation) => self.recovered(*operation),
-            KubernetesReport::Stripped { pod } => info!(%pod, "removed the leader's label from another pod"),
+            KubernetesReport::LabelRemoved { pod } => info!(%pod, "removed the leader's label from another pod"),
             KubernetesReport::Repaired => info!("another client had changed this pod's label; the label is restored"),
             KubernetesReport::Contended => warn!(
                 "another client keeps changing the labels of this election's pods; from now on they are repaired every \

@@ -1,7 +1,7 @@
-//! One keep-alive stream.
+//! One gRPC stream of lease keep-alives.
 //!
-//! `lease_keep_alive` of etcd-client does not return the first answer, and turns a missing lease into an error. The
-//! core needs the answer to every keep-alive, so this module calls the gRPC method itself, with two message types.
+//! `lease_keep_alive` of etcd-client does not return the first response, and turns a missing lease into an error. The
+//! core needs the response to every keep-alive, so this module calls the gRPC method directly, with its own messages.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -21,8 +21,7 @@ use super::task_report::{TaskReport, report};
 use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent, Header};
 use crate::ids::{ClusterId, LeaseId, MemberId, RaftTerm, Revision, StreamId};
 
-/// How many keep-alives may wait until a stream is open. This is more than enough: the core has at most one in flight
-/// on a stream.
+/// How many keep-alives may be queued while a stream opens. The core has at most one in flight on a stream.
 pub(super) const QUEUED_MAX: usize = 16;
 
 const METHOD: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
@@ -64,18 +63,18 @@ struct ResponseHeader {
     raft_term: u64,
 }
 
-/// The two channels of a stream: the keep-alives to send, and the reports.
+/// The channels between a keep-alive stream's task and the adapter: keep-alives to send come in, and reports go out.
 pub(super) struct StreamChannels {
     pub(super) sends: mpsc::Receiver<KeepAliveRequest>,
     pub(super) reports: mpsc::Sender<TaskReport>,
 }
 
-/// Sends keep-alives and reports their answers until the stream ends. Then reports the end.
+/// Sends keep-alives and reports their responses until the stream ends, and then reports `EtcdEvent::StreamEnded`.
 pub(super) async fn run(endpoint: &Endpoint, attempt_timeout: Duration, id: StreamId, channels: StreamChannels) {
     let reports = channels.reports.clone();
     let error = match endpoint.session(attempt_timeout).await {
         Ok(session) => {
-            // A stream is opened for its first keep-alive.
+            // A stream is opened only to send a keep-alive, so it waits for a response from the start.
             let is_waiting = watch::Sender::new(true);
             let error = tokio::select! {
                 biased;
@@ -100,14 +99,15 @@ pub(super) async fn renew_once(session: &Session, lease: LeaseId) -> Result<(Hea
     let (sends, mut to_send) = mpsc::channel(1);
     sends.try_send(KeepAliveRequest::of(lease)).expect("an empty channel takes one");
     let to_send = stream::poll_fn(move |context| to_send.poll_recv(context));
-    let mut answers = open(session.service(), to_send).await?;
-    let answer = answers.message().await.map_err(|status| from_status(&status))?;
-    let answer = answer.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"))?;
-    let header = answer.header.ok_or_else(|| missing_in_answer("its header"))?;
-    Ok((header.into(), answer.ttl))
+    let mut responses = open(session.service(), to_send).await?;
+    let response = responses.message().await.map_err(|status| from_status(&status))?;
+    let response =
+        response.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"))?;
+    let header = response.header.ok_or_else(|| missing_in_answer("its header"))?;
+    Ok((header.into(), response.ttl))
 }
 
-/// Supervises the connection while a keep-alive waits for its response. At other times, silence is normal.
+/// Fails if the connection is replaced for being silent while a keep-alive waits. At other times, silence is normal.
 async fn supervise(session: &Session, is_waiting: &watch::Sender<bool>) -> Result<Infallible, CallError> {
     let becomes = |wanted: bool| async move {
         is_waiting.subscribe().wait_for(|it| *it == wanted).await.expect("the sender is borrowed");
@@ -119,7 +119,7 @@ async fn supervise(session: &Session, is_waiting: &watch::Sender<bool>) -> Resul
     }
 }
 
-/// Returns why the stream ended.
+/// Opens the stream, sends the queued keep-alives and reports each response. Returns why the stream ended.
 async fn serve(
     session: &Session,
     id: StreamId,
@@ -131,29 +131,28 @@ async fn serve(
         on_send.send_replace(true);
         request
     });
-    let mut answers = match open(session.service(), sends).await {
-        Ok(answers) => answers,
+    let mut responses = match open(session.service(), sends).await {
+        Ok(responses) => responses,
         Err(error) => return error,
     };
     loop {
-        let answer = match answers.message().await {
-            Ok(Some(answer)) => answer,
+        let response = match responses.message().await {
+            Ok(Some(response)) => response,
             Ok(None) => return call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"),
             Err(status) => return from_status(&status),
         };
         session.connection.note_message();
         is_waiting.send_replace(false);
-        let Some(header) = answer.header else { return missing_in_answer("its header") };
+        let Some(header) = response.header else { return missing_in_answer("its header") };
         report(
             &channels.reports,
-            EtcdEvent::KeepAliveResponded { stream: id, header: header.into(), ttl_seconds: answer.ttl },
+            EtcdEvent::KeepAliveResponded { stream: id, header: header.into(), ttl_seconds: response.ttl },
         )
         .await;
     }
 }
 
-/// etcd sends the headers of the response with the first answer, so this returns only after the first keep-alive was
-/// sent.
+/// Opens the gRPC stream. This returns only after the first keep-alive, because etcd sends headers with its response.
 async fn open(
     service: Service,
     sends: impl Stream<Item = KeepAliveRequest> + Send + 'static,

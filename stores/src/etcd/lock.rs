@@ -1,5 +1,5 @@
-//! The adapter of the lock. It turns effects of the core into calls, streams and watches, and their results into events. It
-//! decides nothing: it carries out each effect once, on the endpoint that the effect names, and reports the result.
+//! The etcd adapter of the leader lock. It turns the core's effects into calls, keep-alive streams and watches, and
+//! their results into events. It decides nothing, and runs each effect once, on the endpoint that the effect names.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -25,19 +25,18 @@ use crate::ids::{EndpointId, Identity, LeaseId, Revision, StreamId, WatchId};
 use crate::lock_key::LockKeyName;
 use crate::timings::Timings;
 
-/// The limit for requests, for streams and for watches at the same time. The core has a handful of each, and up to
-/// eight overdue ones for each of those. More would be a bug, and must not cause an outage of etcd.
+/// The limit for concurrent requests, and separately for streams and for watches. The core has a handful of each, plus
+/// up to eight overdue ones for each of those. More would be a bug, which must not cause an outage of etcd.
 const CONCURRENT_MAX: usize = 256;
 
-/// How many reports may wait for the driver. The driver takes them faster than etcd can send. If there are more, the
-/// task that reports waits.
+/// How many reports may wait for the driver before the reporting tasks block. The driver is faster than etcd can send.
 const REPORTS_MAX: usize = 256;
 
-/// A role can change at any time, and a standby writes nothing that would show it. So the check is repeated.
-/// With the default timings, this many keep-alives take a few minutes.
-const KEEP_ALIVES_PER_RIGHTS_CHECK: u32 = 30;
+/// How often the permission that a deputy needs is checked, in keep-alives (a few minutes with the default timings).
+/// The etcd user's role can change at any time, and a standby writes nothing that would reveal the change.
+const KEEP_ALIVES_PER_PERMISSION_CHECK: u32 = 30;
 
-/// Executes effects on etcd and reports events.
+/// The adapter that executes one candidate's effects on etcd and reports the results as events.
 pub struct Etcd {
     cluster: Cluster,
     keys: Arc<ElectionKeys>,
@@ -46,17 +45,17 @@ pub struct Etcd {
     endpoints: Vec<Arc<Endpoint>>,
     /// The tasks of this adapter, so that a panic is noticed and no task outlives the adapter.
     tasks: JoinSet<()>,
-    /// The core limits their number: it makes one for the current lease, and one for each recent term.
+    /// The reads that find out why a term ended. The core starts one for the current lease and one per recent term.
     term_end_queries: JoinSet<Finding>,
     requests_in_flight: usize,
     streams: HashMap<StreamId, StreamHandle>,
     watches: HashMap<WatchId, AbortHandle>,
     reports: mpsc::Sender<TaskReport>,
     inbox: mpsc::Receiver<TaskReport>,
-    /// Events that were created without a task.
+    /// Events that did not come from a task, such as an exceeded limit. They are returned before the tasks' reports.
     ready: VecDeque<EtcdEvent>,
-    /// How many keep-alives come before the next check of the right to release. `None`: there is no further check.
-    until_rights_check: Option<u32>,
+    /// The number of keep-alives until the next check of the deputy's permission. `None` if no further check is needed.
+    permission_check_in: Option<u32>,
 }
 
 struct StreamHandle {
@@ -65,7 +64,7 @@ struct StreamHandle {
 }
 
 impl Etcd {
-    /// Reads certificates and password. Nothing is connected yet. Needs a Tokio runtime.
+    /// Reads the certificates and the password, but does not connect yet. Needs a Tokio runtime.
     ///
     /// # Errors
     /// If a file cannot be read or has the wrong content, or if an endpoint is not a URL.
@@ -106,7 +105,7 @@ impl Etcd {
             reports,
             inbox,
             ready: VecDeque::new(),
-            until_rights_check: timings.promise().map(|_| 0),
+            permission_check_in: timings.promise().map(|_| 0),
         })
     }
 
@@ -122,7 +121,7 @@ impl Etcd {
         }
     }
 
-    /// `EtcdEffect::Request`: makes the call and reports `EtcdEvent::Responded`, once.
+    /// Makes the call in a task of its own, which reports one `EtcdEvent::Responded`.
     pub fn request(&mut self, request: Request) {
         if self.requests_in_flight >= CONCURRENT_MAX {
             self.ready.push_back(EtcdEvent::Responded { id: request.id, result: Err(too_many("requests")) });
@@ -136,12 +135,12 @@ impl Etcd {
         });
     }
 
-    /// `EtcdEffect::KeepAlive`: sends one keep-alive, opening the stream first if it is not open.
+    /// Sends one keep-alive for `lease`, opening the stream first if it is not open.
     pub fn keep_alive(&mut self, stream: StreamId, endpoint: EndpointId, lease: LeaseId) {
         if !self.streams.contains_key(&stream) && !self.open_stream(stream, endpoint) {
             return;
         }
-        self.check_rights_if_due(endpoint);
+        self.check_permission_if_due(endpoint);
         let Some(open) = self.streams.get(&stream) else { return };
         match open.sends.try_send(KeepAliveRequest::of(lease)) {
             // If the stream has ended, its task reports the end.
@@ -153,16 +152,17 @@ impl Etcd {
         }
     }
 
-    /// A proxy can give this process a user, so each one checks once. Only one with its own login repeats that.
-    fn check_rights_if_due(&mut self, endpoint: EndpointId) {
-        let Some(left) = self.until_rights_check else { return };
-        self.until_rights_check = left.checked_sub(1);
+    /// Checks whether this process, as a deputy, could release a silent leader's lock. Every process checks once,
+    /// because a proxy may log in for it. Only a process with a password or a client certificate repeats the check.
+    fn check_permission_if_due(&mut self, endpoint: EndpointId) {
+        let Some(left) = self.permission_check_in else { return };
+        self.permission_check_in = left.checked_sub(1);
         if left == 0 {
             let EtcdConfig { auth, tls, .. } = &self.cluster.config;
             let has_login = auth.is_some() || tls.as_ref().is_some_and(|tls| tls.client.is_some());
-            self.until_rights_check = has_login.then_some(KEEP_ALIVES_PER_RIGHTS_CHECK);
+            self.permission_check_in = has_login.then_some(KEEP_ALIVES_PER_PERMISSION_CHECK);
             let (endpoint, keys) = (self.endpoint(endpoint), self.keys.clone());
-            self.tasks.spawn(async move { calls::check_right_to_release(&endpoint, &keys).await });
+            self.tasks.spawn(async move { calls::check_release_permission(&endpoint, &keys).await });
         }
     }
 
@@ -179,19 +179,19 @@ impl Etcd {
         true
     }
 
-    /// `EtcdEffect::Redial`: the next call to this endpoint makes a new connection.
+    /// Makes the next call to this endpoint open a new connection.
     pub fn redial(&self, endpoint: EndpointId) {
         self.endpoint(endpoint).drop_connection();
     }
 
-    /// `EtcdEffect::CloseStream`: closes the stream. Nothing more is reported about it.
+    /// Closes a keep-alive stream. No further event is reported for the stream.
     pub fn close_stream(&mut self, stream: StreamId) {
         if let Some(open) = self.streams.remove(&stream) {
             open.task.abort();
         }
     }
 
-    /// `EtcdEffect::Watch`: watches one key, or all candidate keys, and reports until the watch ends.
+    /// Watches one key, or all candidate keys, and reports the changes until the watch ends.
     pub fn watch(&mut self, watch: WatchId, endpoint: EndpointId, target: WatchTarget, from: Revision) {
         if self.watches.len() >= CONCURRENT_MAX {
             self.ready.push_back(EtcdEvent::WatchEnded { watch, error: too_many("watches") });
@@ -204,14 +204,14 @@ impl Etcd {
         self.watches.insert(watch, task);
     }
 
-    /// `EtcdEffect::Unwatch`: cancels the watch. Nothing more is reported about it.
+    /// Cancels a watch. No further event is reported for the watch.
     pub fn unwatch(&mut self, watch: WatchId) {
         if let Some(task) = self.watches.remove(&watch) {
             task.abort();
         }
     }
 
-    /// The next event, for a caller that makes no inquiries. Cancel-safe: an event that was not returned is returned next time.
+    /// Waits for the next event, and discards the results of queries about the end of a term. Cancel-safe.
     ///
     /// # Errors
     /// If one of the adapter's tasks has panicked. This is a bug that must end the process.
@@ -232,7 +232,7 @@ impl Etcd {
                 Some(ended) = self.tasks.join_next() => task_ended(ended)?,
                 Some(found) = self.term_end_queries.join_next() => return found.map(Event::Finding).map_err(EtcdError::TaskDied),
                 Some(report) = self.inbox.recv() => {
-                    if let Some(event) = self.take(report) {
+                    if let Some(event) = self.event_of(report) {
                         return Ok(Event::Etcd(event));
                     }
                 }
@@ -240,11 +240,11 @@ impl Etcd {
         }
     }
 
-    /// The event that a report contains. `None` if its stream or watch was closed, or if the files have not changed.
-    fn take(&mut self, report: TaskReport) -> Option<EtcdEvent> {
+    /// Turns a task's report into an event. `None` if its stream or watch was closed, or no credentials were replaced.
+    fn event_of(&mut self, report: TaskReport) -> Option<EtcdEvent> {
         let event = match report {
             TaskReport::Event(event) => event,
-            TaskReport::FilesRead(read) => return self.take_files(read),
+            TaskReport::FilesRead(read) => return self.on_files_read(read),
         };
         let wanted = match &event {
             EtcdEvent::Responded { .. } => {
@@ -262,11 +262,11 @@ impl Etcd {
         wanted.then_some(event)
     }
 
-    fn take_files(&mut self, read: Result<Credentials, EtcdError>) -> Option<EtcdEvent> {
+    fn on_files_read(&mut self, read: Result<Credentials, EtcdError>) -> Option<EtcdEvent> {
         if read.as_ref().is_ok_and(|read| *read == self.credentials) {
             return None;
         }
-        match read.and_then(|credentials| self.renew(credentials)) {
+        match read.and_then(|credentials| self.use_credentials(credentials)) {
             Ok(()) => Some(EtcdEvent::CredentialsRenewed),
             Err(error) => {
                 tracing::warn!("the changed etcd credentials cannot be used; the old ones stay in use: {error}");
@@ -275,9 +275,9 @@ impl Etcd {
         }
     }
 
-    fn renew(&mut self, credentials: Credentials) -> Result<(), EtcdError> {
+    fn use_credentials(&mut self, credentials: Credentials) -> Result<(), EtcdError> {
         self.endpoints = self.cluster.endpoints_for_election(&credentials, self.timings.lease_ttl(), &self.reports)?;
-        // The password may have changed too.
+        // Drop the open connections even if the certificates are the same, because the password may have changed.
         self.endpoints.iter().for_each(|endpoint| endpoint.drop_connection());
         self.credentials = credentials;
         Ok(())
@@ -304,9 +304,9 @@ impl LockAdapter for Etcd {
         Box::pin(async { Ok(LockReport::Event(self.next_event_or_finding().await?)) })
     }
 
-    /// Streams and watches stay open until the core replaces them, because of `EtcdEvent::CredentialsRenewed`.
+    /// Open streams and watches continue until the core replaces them in response to `EtcdEvent::CredentialsRenewed`.
     fn reload(&mut self) -> Result<(), StoreError> {
-        self.renew(Credentials::read(&self.cluster.config)?)?;
+        self.use_credentials(Credentials::read(&self.cluster.config)?)?;
         self.ready.push_back(EtcdEvent::CredentialsRenewed);
         Ok(())
     }
@@ -324,8 +324,8 @@ fn too_many(what: &str) -> CallError {
     call_error(CallErrorKind::Other, format!("more than {CONCURRENT_MAX} {what} at once"))
 }
 
-/// Reports each change of the files' contents once, and also each new reason why they cannot be read. Contents are
-/// compared, because a Kubernetes Secret is replaced by moving a symbolic link.
+/// Polls the credential files, and reports each change and each new read error once. The contents are compared, because
+/// Kubernetes replaces a Secret by moving a symbolic link.
 async fn watch_files(config: EtcdConfig, mut known: Credentials, reports: mpsc::Sender<TaskReport>) {
     let mut known_error = None;
     loop {

@@ -226,7 +226,7 @@ async fn only_a_doubt_about_the_store_forbids_a_take_and_nothing_forbids_a_keep_
         sidecar.lock("POST", &format!("held?owner=a&term={term}"), 200).await?;
         sidecar.lock("DELETE", "held?owner=a", 204).await?;
     }
-    assert!(sidecar.is_settled(), "no release of the election's lock waits for these answers");
+    assert!(sidecar.all_expired(), "no release of the election's lock waits for these answers");
     Ok(())
 }
 

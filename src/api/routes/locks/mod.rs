@@ -16,7 +16,7 @@ use axum::http::{Response, StatusCode, Uri, header};
 use axum::response::IntoResponse as _;
 
 use self::parameters::{read_nothing, read_release, read_request};
-use crate::api::connection::AnswerExtension;
+use crate::api::connection::PendingExtension;
 use crate::api::detached::{Detached, WaitingTake};
 use crate::api::query::{bad_request, truncated};
 use crate::api::refusal::{RETRY_AFTER, Refusal, json, whole_seconds};
@@ -52,7 +52,7 @@ pub(super) async fn take_or_keep(
     State(shared): State<Arc<Shared>>,
     _allowed: Allowed,
     Name(name): Name,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     http: axum::http::Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
     let (owner, kind, process) = read_request(http.uri())?;
@@ -72,7 +72,7 @@ pub(super) async fn take_or_keep(
     };
     let waiting =
         WaitingTake::new(&http, "/locks/", async move { respond(&shared, &name, take(&shared, request).await) });
-    match answer.detach(Detached::WaitingTake(waiting, slot)).await {}
+    match pending.detach(Detached::WaitingTake(waiting, slot)).await {}
 }
 
 pub(super) async fn release(

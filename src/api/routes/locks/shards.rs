@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::parameters::{read_leave, read_list_request, read_nothing};
 use super::{name_in_path, obstacle, unknown, unreadable};
-use crate::api::connection::AnswerExtension;
+use crate::api::connection::PendingExtension;
 use crate::api::detached::{Detached, WaitingTake};
 use crate::api::query::{bad_request, truncated};
 use crate::api::refusal::{Refusal, json};
@@ -37,7 +37,7 @@ pub(in crate::api) async fn ask(
     State(shared): State<Arc<Shared>>,
     _allowed: Allowed,
     Group(group): Group,
-    Extension(answer): AnswerExtension,
+    Extension(pending): PendingExtension,
     http: Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
     let (owner, parameters) = read_list_request(http.uri())?;
@@ -45,7 +45,7 @@ pub(in crate::api) async fn ask(
     let slot = (!parameters.wait.is_zero()).then(|| shared.push_slots.take(PushKind::Locks)).flatten();
     let response = list_shards(shared, ShardRequest { group, owner, kind: ShardRequestKind::List(parameters) });
     let Some(slot) = slot else { return Ok(response.await) };
-    match answer.detach(Detached::WaitingTake(WaitingTake::new(&http, "/shards/", response), slot)).await {}
+    match pending.detach(Detached::WaitingTake(WaitingTake::new(&http, "/shards/", response), slot)).await {}
 }
 
 /// As with a lock, the obstacle may appear while the request waits.

@@ -66,7 +66,7 @@ pub(super) async fn release_for(
 
 /// Warns if this user could not delete a leader's candidate key. Otherwise only a failed release would show that.
 /// etcd checks the permissions of both branches of a transaction, so nothing is deleted.
-pub(in crate::etcd) async fn check_right_to_release(endpoint: &Endpoint, keys: &ElectionKeys) {
+pub(in crate::etcd) async fn check_release_permission(endpoint: &Endpoint, keys: &ElectionKeys) {
     let prefix = &keys.candidates_prefix();
     let ask = |session: Session| async move {
         let txn = Txn::new().or_else([TxnOp::delete(prefix.as_str(), None)]);

@@ -10,7 +10,7 @@ mod txn;
 use bellwether_core::response_time::response_limit;
 use etcd_client::{Txn, TxnOp};
 
-pub(super) use self::deputy::check_right_to_release;
+pub(super) use self::deputy::check_release_permission;
 use self::deputy::{appoint, release_for};
 use self::leases::{grant, revoke};
 use self::line::{amend, register};

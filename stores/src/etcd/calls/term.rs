@@ -1,4 +1,6 @@
-//! The calls that begin, keep and end a term.
+//! The etcd transactions with which a leader acquires, moves and releases the lock. The core's `Call` specifies each.
+//!
+//! The parameter `queued` is the lease after which the candidate key is named. It is set only in the queue layout.
 
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use crate::etcd::held::HeldOps;
 use crate::etcd::keys::{ElectionKeys, announcement_json, candidate_record_json, header};
 use crate::ids::{Epoch, Identity, LeaseId, Revision};
 
+/// Acquires the lock by creating the lock key if it is missing. With `guard`, the `held` key must be missing too.
 pub(super) async fn claim(
     mut client: Client,
     keys: &ElectionKeys,
@@ -48,6 +51,7 @@ pub(super) async fn claim(
     Ok(Response { header, body: Body::Claimed { won, lock, blockers } })
 }
 
+/// Creates the `held` key if it is missing and this candidate still holds the lock key.
 pub(super) async fn hold(
     mut client: Client,
     keys: &ElectionKeys,
@@ -56,7 +60,7 @@ pub(super) async fn hold(
     ttl: Duration,
 ) -> Result<Response, CallError> {
     let txn = |held: Option<HeldOps<'_>>| {
-        // Without the put, etcd writes nothing to its log.
+        // Leave another program's `held` key alone. A transaction without the put writes nothing to etcd's log.
         let held = held.filter(|_| !keys.held.is_foreign());
         let mut conditions = vec![created_at(keys.lock(), token), has_lease(keys.lock(), lease)];
         conditions.extend(held.map(HeldOps::is_missing));
@@ -66,6 +70,7 @@ pub(super) async fn hold(
     Ok(Response { header, body: Body::Holding { is_permitted: !keys.held.is_denied() } })
 }
 
+/// Attaches this candidate's keys to the lease `to`, if they are unchanged and still have the lease `from`.
 pub(super) async fn move_keys(
     mut client: Client,
     keys: &ElectionKeys,
@@ -95,6 +100,7 @@ pub(super) async fn move_keys(
     Ok(Response { header: header(response.header())?, body: Body::Moved { lock, candidate } })
 }
 
+/// After a restart, rewrites the candidate key if the lock key still has the saved lease and fencing token.
 pub(super) async fn resume(
     mut client: Client,
     keys: &ElectionKeys,
@@ -122,6 +128,7 @@ pub(super) async fn resume(
     })
 }
 
+/// Writes the key `announced` if this candidate still holds the lock. In a switchover, the value names the successor.
 pub(super) async fn announce(
     mut client: Client,
     keys: &ElectionKeys,
@@ -147,6 +154,7 @@ pub(super) async fn announce(
     Ok(Response { header: header(response.header())?, body: Body::Announced })
 }
 
+/// Releases the lock by deleting the lock key and the `held` key, if they still belong to this candidate's term.
 pub(super) async fn delete_lock(
     mut client: Client,
     keys: &ElectionKeys,
@@ -168,6 +176,7 @@ pub(super) async fn delete_lock(
     gone(&keys.held.write(&mut client, txn).await?)
 }
 
+/// Writes the blocker that says that the terms of `epoch` could repeat, because the store was restored or wiped.
 pub(super) async fn mark_reset(mut client: Client, keys: &ElectionKeys, epoch: Epoch) -> Result<Response, CallError> {
     let txn = Txn::new().and_then([keys.blockers.put_reset_mark(epoch)]);
     let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;

@@ -1,7 +1,7 @@
-//! The answer of `/leader`, written once for each view and version.
+//! Caches the headers and the JSON body of `/leader` for each view and version.
 //!
-//! Applications send thousands of requests for an answer that changes every few seconds. Each request decides only
-//! whether this candidate leads, and how long the answer is valid. The rest is written once.
+//! Applications send thousands of requests for a response that changes every few seconds. Each request computes only
+//! whether this candidate leads and how long the response is valid. The rest is serialized once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,20 +13,20 @@ use serde::Serialize;
 use super::answer::{LeaderBody, ViewSnapshot};
 use super::refusal::{JSON, json_line};
 use super::term_headers::with_term_headers;
-use super::version::AnswerVersion;
+use super::version::ResponseVersion;
 use crate::election::View;
 use crate::locks::Owner;
 use crate::timestamps::millis;
 
-/// The text before the value of `valid_for_ms`, the only value that is different in each answer. No name in the body
-/// can contain this text, because JSON escapes quotes.
+/// The text before the value of `valid_for_ms`, which is filled in for each request. No name in the body can contain
+/// this text, because JSON escapes quotes.
 const BEFORE_VALIDITY: &[u8] = b"\"valid_for_ms\":";
-/// The end of each body. The fields of an owner come before it.
+/// The end of each body. The [`OwnerFields`] are inserted before this text.
 const END: &[u8] = b"}\n";
-/// Room for the validity, and for the fields of an owner with a UUID. For a longer id the buffer grows.
+/// Room for the value of `valid_for_ms` and for the [`OwnerFields`] with a UUID. For a longer id the buffer grows.
 const ADDED_BYTES: usize = 96;
 
-/// What only the answer to an owner has.
+/// The JSON fields that are added only if the request names an owner (`?owner=ID`).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OwnerFields<'a> {
     pub(super) owner: &'a Owner,
@@ -34,30 +34,30 @@ pub(super) struct OwnerFields<'a> {
     pub(super) stopping_for: Option<Duration>,
 }
 
-/// An answer without its status and its `valid_for_ms`.
+/// A response of `/leader` without its status and its `valid_for_ms`.
 #[derive(Debug)]
-pub(super) struct CachedAnswer {
-    /// Held, so that no later view can have the same address in memory.
+pub(super) struct CachedResponse {
+    /// Views are compared by address. Holding this `Arc` ensures that no later view gets the same address.
     view: Arc<View>,
-    /// It includes whether `until` has passed.
-    version: AnswerVersion,
+    /// The version also changes when the leadership deadline passes, even if the view stays the same.
+    version: ResponseVersion,
     pub(super) headers: HeaderMap,
     /// The text before and after the value of `valid_for_ms`, without the [`END`].
     body: (Box<[u8]>, Box<[u8]>),
 }
 
-impl CachedAnswer {
-    /// Whether this is the right answer for this view at this moment.
+impl CachedResponse {
+    /// Whether the cached response is still correct for `view` at the time of `snapshot`.
     pub(super) fn matches(&self, view: &Arc<View>, snapshot: &ViewSnapshot<'_>) -> bool {
         Arc::ptr_eq(&self.view, view) && self.version == snapshot.version()
     }
 
-    /// Writes the answer for this view and moment. Unless the client `may_act`, it says that this sidecar does not lead.
+    /// Serializes the response for `snapshot`. If `may_act` is false, the body says that this sidecar does not lead.
     pub(super) fn render(view: &Arc<View>, snapshot: &ViewSnapshot<'_>, may_act: bool) -> Self {
-        let words = json_line(&LeaderBody::of(snapshot, may_act));
-        let name = words.windows(BEFORE_VALIDITY.len()).position(|it| it == BEFORE_VALIDITY);
+        let json = json_line(&LeaderBody::of(snapshot, may_act));
+        let name = json.windows(BEFORE_VALIDITY.len()).position(|it| it == BEFORE_VALIDITY);
         let number = name.expect("every body says how long it holds") + BEFORE_VALIDITY.len();
-        let digits = words[number..].iter().take_while(|it| it.is_ascii_digit()).count();
+        let digits = json[number..].iter().take_while(|it| it.is_ascii_digit()).count();
         let (head, _no_body) = with_term_headers(Response::new(Body::empty()), snapshot).into_parts();
         let mut headers = head.headers;
         headers.insert(header::CONTENT_TYPE, JSON);
@@ -66,18 +66,18 @@ impl CachedAnswer {
             view: Arc::clone(view),
             version: snapshot.version(),
             headers,
-            body: (words[..number].into(), words[number + digits..words.len() - END.len()].into()),
+            body: (json[..number].into(), json[number + digits..json.len() - END.len()].into()),
         }
     }
 
-    /// The body of an answer that is valid for this long.
+    /// Completes the cached body with the values that differ for each request.
     pub(super) fn body(&self, valid_for: Duration, owner: Option<OwnerFields<'_>>) -> Body {
         let (before, after) = &self.body;
         let mut body = Vec::with_capacity(before.len() + after.len() + ADDED_BYTES);
         append(&mut body, before, millis(valid_for));
         body.extend_from_slice(after);
         if let Some(OwnerFields { owner, waited, stopping_for }) = owner {
-            // A sidecar that ignores the parameter does not repeat it.
+            // The echoed id shows the client that this sidecar has not ignored the parameter `owner`.
             append(&mut body, b",\"owner\":", owner.as_str());
             append(&mut body, b",\"waited_ms\":", millis(waited));
             if let Some(time) = stopping_for {
