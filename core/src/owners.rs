@@ -33,7 +33,7 @@ impl ActingOwner {
         if Protection::NoInheritedOwner.is_off() {
             return Self::Nobody;
         }
-        Self::Unknown { until: recovery.answers_until(now) }
+        Self::Unknown { until: recovery.responses_valid_until(now) }
     }
 
     /// Until when `asking` is refused. `None` if it may get an answer now.

@@ -10,8 +10,8 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Response, header};
 use serde::Serialize;
 
-use super::answer::{LeaderBody, ViewSnapshot};
 use super::refusal::{JSON, json_line};
+use super::snapshot::{LeaderBody, ViewSnapshot};
 use super::term_headers::with_term_headers;
 use super::version::ResponseVersion;
 use crate::election::View;

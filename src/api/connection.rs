@@ -10,12 +10,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use axum::Extension;
 use tokio::time::Instant as TimerInstant;
 
-use super::answer::Leading;
 use super::detached::{Detached, Resumed};
 use super::limits::Limits;
 use super::listener::Peer;
 use super::push_slots::PushSlot;
 use super::shared::Shared;
+use super::snapshot::Leading;
 use super::valid_responses::{ResponseGuard, ValidResponses};
 use crate::ids::Term;
 use crate::time::Instant;
@@ -299,7 +299,7 @@ pub(super) type PendingExtension = Extension<Arc<PendingResponse>>;
 /// If the response says that this candidate leads, makes a release wait for its expiry. Call this before returning it.
 pub(super) fn record_validity(pending: &PendingResponse, leading: Option<Leading>) {
     if let Some(leading) = leading {
-        pending.record_leading(leading.promised, leading.term);
+        pending.record_leading(leading.expiry, leading.term);
     }
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::answer::{Leading, ViewSnapshot};
 use super::shared::Shared;
+use super::snapshot::{Leading, ViewSnapshot};
 use super::validity::AskedValidity;
 use super::version::ResponseVersion;
 use crate::ids::Term;

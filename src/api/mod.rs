@@ -1,17 +1,16 @@
 //! The local API (`/leader`, `/events`, `/check`, `/status`, `/`, `/resign`, `/once`, `/locks`, `/shards`) and the
 //! telemetry (`/livez`, `/readyz`, `/metrics`), each on its own listeners.
 //!
-//! Every answer is computed at the time of its request, from the view that the driver has published and the clock. The
-//! promise of an answer is recorded in [`ValidResponses`] before the answer is sent. The number of connections is
+//! Each response is computed at the time of its request, from the view that the driver has published and the clock. The
+//! expiry of a 200 is recorded in [`ValidResponses`] before the response is sent. The number of connections is
 //! limited, and so are the time and the memory of each connection: see [`Limits`].
 //!
 //! Imports point down this list:
 //! 1. `server` accepts connections and serves HTTP. `waiting` and `event_stream` serve a connection that has left HTTP.
 //! 2. `routes/` has the routers, and below them the handlers.
 //! 3. `connection` and `detached` have the state of one connection, and `shared` has the state of the process.
-//! 4. Files such as `query`, `answer` and `refusal` parse requests and build responses.
+//! 4. Files such as `query`, `snapshot` and `refusal` parse requests and build responses.
 
-mod answer;
 mod browser;
 mod cached_response;
 mod change_notifier;
@@ -36,6 +35,7 @@ mod running_jobs;
 mod sender;
 mod server;
 mod shared;
+mod snapshot;
 mod status;
 mod stopped_write;
 mod term_headers;
@@ -48,7 +48,6 @@ mod workers;
 
 use std::net::SocketAddr;
 
-pub(crate) use self::answer::LeaderBody;
 pub use self::clock::Clock;
 pub use self::config::{Compat, HttpConfig, HttpListen};
 pub use self::error::HttpError;
@@ -64,6 +63,7 @@ use self::routes::{local_api, probes};
 pub use self::running_jobs::RunningJobs;
 pub use self::server::BoundServer;
 pub use self::shared::{Shared, StoreClients};
+pub(crate) use self::snapshot::LeaderBody;
 pub(crate) use self::status::{CandidateBody, DeputyBody, EndpointBody, StatusBody, StoredStatusBody, TermBody};
 pub use self::stopped_write::install_sigcont_handler;
 pub use self::valid_responses::{ReleaseHold, ResponseGuard, ValidResponses};

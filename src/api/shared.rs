@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
-use super::answer::ViewSnapshot;
 use super::cached_response::CachedResponse;
 use super::clock::Clock;
 use super::info::SidecarInfo;
@@ -14,6 +13,7 @@ use super::job_requests::JobRequests;
 use super::push_slots::PushSlots;
 use super::rollout_probe::RolloutProbe;
 use super::running_jobs::RunningJobs;
+use super::snapshot::ViewSnapshot;
 use super::valid_responses::{ReleaseHold, ValidResponses};
 use super::version::{ProcessNonce, ResponseVersion};
 use super::workers::SharedWorkers;

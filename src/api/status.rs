@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::answer::{LeaderBody, ViewSnapshot};
+use super::snapshot::{LeaderBody, ViewSnapshot};
 use crate::election::{
     CandidateView, DeputyState, DeputyView, EndpointHealth, EndpointView, NotLeading, Participation, Readiness,
     RecentTerm,

@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, Response};
 
-use super::answer::ViewSnapshot;
+use super::snapshot::ViewSnapshot;
 use crate::ids::Term;
 
 /// The term of the known leader, or of a named lock, as in the body. Absent when no leader is known.

@@ -35,7 +35,7 @@ pub(super) struct ResponseVersion {
 impl ResponseVersion {
     pub(super) fn of(nonce: ProcessNonce, view: &View, now: ClockReading) -> Self {
         let expired = view.lead.is_some() && !view.leads(now);
-        Self { nonce, changes: view.answer_version, expired, is_refused: false }
+        Self { nonce, changes: view.response_version, expired, is_refused: false }
     }
 
     /// The version of an owner's answer. `is_refused`: whether another owner acts.

@@ -196,8 +196,8 @@ impl Sidecar {
     /// their answers change.
     pub fn publish(&self, view: View) {
         let last = Arc::clone(&self.view.borrow());
-        let answer_version = last.answer_version + u64::from(!view.has_same_answer(&last));
-        self.view.send_replace(Arc::new(View { version: last.version + 1, answer_version, ..view }));
+        let response_version = last.response_version + u64::from(!view.has_same_response(&last));
+        self.view.send_replace(Arc::new(View { version: last.version + 1, response_version, ..view }));
     }
 
     /// Whether the lock could be released now.

@@ -26,7 +26,7 @@ pub(super) struct DesiredState {
     /// In a switchover, the candidate that is to lead after this one.
     pub(super) successor: Option<Successor>,
     /// How actively the lock must look for standbys to which this leader could hand over.
-    pub(super) search: Search,
+    pub(super) search: StandbySearch,
     /// What to tell the other candidates about this candidate's pod.
     pub(super) readiness: Readiness,
     /// Whether to tell the other candidates that this standby has a worker, and can replace a leader that has none.
@@ -106,7 +106,7 @@ pub(super) struct SeenLeader {
 
 /// How actively a leader looks for a successor among the standbys, from the least to the most active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Search {
+pub(super) enum StandbySearch {
     None,
     /// Report the standbys that the lock sees in the reads that it sends anyway.
     Passive,
@@ -159,7 +159,7 @@ pub(super) enum LockUpdate {
     /// again. Whether this candidate may lead is not known yet.
     CoolDownEnded,
     /// This candidate has acquired the lock or resumed an earlier process's term, and now leads `term`.
-    Won { term: Term, deadlines: LeaderDeadlines, reason: Reason },
+    Acquired { term: Term, deadlines: LeaderDeadlines, reason: Reason },
     /// The leadership deadline is now later or earlier than before.
     DeadlinesChanged(LeaderDeadlines),
     /// After [`LockTask::Regain`]: the lock was held all the time. Leading again may still need a deputy's promise.
@@ -176,7 +176,7 @@ pub(super) enum LockUpdate {
     SuccessorChecked(Result<(), HandoverRefusal>),
     /// For the heartbeat: the lock is still held, and names this deputy or none. No write that was sent so far can make
     /// the lock name another deputy.
-    Named(Option<DeputyId>),
+    DeputyNamed(Option<DeputyId>),
     /// [`LockTask::Release`] is done: the lock is released, or it will expire.
     Released,
 }
@@ -236,12 +236,12 @@ impl LeadershipLink {
             return Some(update);
         }
         let (LockStatus::Holding(_), Some(deadlines)) = (self.status, deadlines) else { return None };
-        let deadlines = self.limit(deadlines);
+        let deadlines = self.limit_by_promise(deadlines);
         (self.reported.replace(deadlines) != Some(deadlines)).then_some(LockUpdate::DeadlinesChanged(deadlines))
     }
 
     /// Limits the deadlines of a renewal by the deputy's promise, if there is one.
-    pub(super) const fn limit(&self, deadlines: LeaderDeadlines) -> LeaderDeadlines {
+    pub(super) const fn limit_by_promise(&self, deadlines: LeaderDeadlines) -> LeaderDeadlines {
         LeaderDeadlines { promised: self.desired.deputy.promised, ..deadlines }
     }
 
@@ -255,21 +255,21 @@ impl LeadershipLink {
         self.notify(LockUpdate::Ready(reason));
     }
 
-    pub(super) fn win(&mut self, term: Term, deadlines: LeaderDeadlines, reason: Reason) {
+    pub(super) fn report_acquired(&mut self, term: Term, deadlines: LeaderDeadlines, reason: Reason) {
         self.status = LockStatus::Holding(term);
         self.desired.deputy = DeputyDesiredState::default();
         self.reported = Some(deadlines);
-        self.notify(LockUpdate::Won { term, deadlines, reason });
+        self.notify(LockUpdate::Acquired { term, deadlines, reason });
     }
 
     /// Tells leadership that a renewal has shown the lock to be held all the time, although the deadline had passed.
-    pub(super) fn regain(&mut self, deadlines: LeaderDeadlines) {
-        let deadlines = self.limit(deadlines);
+    pub(super) fn report_regained(&mut self, deadlines: LeaderDeadlines) {
+        let deadlines = self.limit_by_promise(deadlines);
         self.reported = Some(deadlines);
         self.notify(LockUpdate::Regained(deadlines));
     }
 
-    pub(super) fn lose(&mut self, reason: Reason) {
+    pub(super) fn report_lost(&mut self, reason: Reason) {
         self.status = LockStatus::NoTerm;
         self.reported = None;
         self.notify(LockUpdate::Lost(reason));
@@ -292,7 +292,7 @@ impl LeadershipLink {
     }
 
     /// The end of the cool-down. Before it, this candidate claims the lock only if no other candidate wants it.
-    pub(super) const fn not_before(&self) -> Option<Instant> {
+    pub(super) const fn cool_down_end(&self) -> Option<Instant> {
         match self.desired.task {
             LockTask::Contend { not_before } => not_before,
             LockTask::Watch
@@ -307,7 +307,7 @@ impl LeadershipLink {
     /// The priority that this candidate shows to the others. During a cool-down it is 0, or a leader with
     /// `--prefer-after` would undo the resignation.
     pub(super) const fn shown_priority(&self, configured: Priority) -> Priority {
-        if self.not_before().is_some() || self.desired.hides_priority { Priority(0) } else { configured }
+        if self.cool_down_end().is_some() || self.desired.hides_priority { Priority(0) } else { configured }
     }
 
     pub(super) const fn proposed_successor(&self) -> Option<&Identity> {

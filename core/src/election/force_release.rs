@@ -75,7 +75,7 @@ impl BlockingLock {
     /// `None` if the key has no lease, and so is no term.
     #[must_use]
     pub fn of_keys(lock: &LockKey, leader: Option<&CandidateKey>, remaining: Duration) -> Option<Self> {
-        let leader = leader.filter(|key| key.is_of(lock)).cloned().map(Box::new);
+        let leader = leader.filter(|key| key.is_of_holder(lock)).cloned().map(Box::new);
         Some(Self::Keys { lock: lock.clone(), leader, lease: lock.lease?, remaining })
     }
 

@@ -101,8 +101,8 @@ impl Lock {
     }
 
     /// Whether the store may still have the lock of this saved state, and a later process could release it.
-    pub(super) fn may_remain(&self, saved: &SavedState) -> bool {
-        dispatch!(self, lock => lock.may_remain(saved))
+    pub(super) fn may_still_hold(&self, saved: &SavedState) -> bool {
+        dispatch!(self, lock => lock.may_still_hold(saved))
     }
 
     /// When the lock's next timer is due. This is not the leadership deadline.

@@ -152,7 +152,7 @@ impl Recovery {
     }
 
     /// When the last 200 response of the earlier process expires, for a process that starts at `now`.
-    pub(crate) fn answers_until(&self, now: Instant) -> Instant {
+    pub(crate) fn responses_valid_until(&self, now: Instant) -> Instant {
         match self {
             Self::Nothing => now,
             Self::Resume(saved) => now.after(saved.validity),
@@ -191,14 +191,14 @@ pub struct SavedState {
 impl SavedState {
     /// Whether the process was moving its etcd keys to a new lease. Its term is then released, and never resumed.
     #[must_use]
-    pub const fn is_of_move(&self) -> bool {
+    pub const fn was_moving_lease(&self) -> bool {
         matches!(self.held, Held::EtcdLease { other_lease: Some(_), .. })
     }
 
     /// Whether a later process may lead this term.
     #[must_use]
     pub const fn is_resumable(&self) -> bool {
-        !self.is_for_release && !self.is_of_move()
+        !self.is_for_release && !self.was_moving_lease()
     }
 }
 

@@ -23,7 +23,7 @@ pub struct View {
     /// A counter that grows with every published change of the view.
     pub version: u64,
     /// A counter that grows when the response of `/leader` changes, apart from the deadline that a renewal moves.
-    pub answer_version: u64,
+    pub response_version: u64,
     /// The state of the candidate.
     pub state: PublicState,
     /// The term that this candidate leads, and the leadership deadline. Present only while the candidate leads.
@@ -107,7 +107,7 @@ impl View {
     pub fn starting(epoch: Epoch, since: WallTime) -> Self {
         Self {
             version: 0,
-            answer_version: 0,
+            response_version: 0,
             state: PublicState::Starting,
             lead: None,
             draining: None,
@@ -159,7 +159,7 @@ impl View {
 
     /// Whether `/leader` gives the same response for both views, apart from the time left.
     #[must_use]
-    pub fn has_same_answer(&self, other: &Self) -> bool {
+    pub fn has_same_response(&self, other: &Self) -> bool {
         // The pattern names every field, so that whoever adds a field must decide whether it changes the response.
         let Self {
             state,
@@ -170,7 +170,7 @@ impl View {
             contact,
             not_leading,
             version: _,
-            answer_version: _,
+            response_version: _,
             leader_address: _,
             deputy: _,
             draining: _,

@@ -2,7 +2,7 @@
 //!
 //! A process has one *session*, and renews only that. A *claim* is the record of one held lock, and names its session.
 //! It is created when the lock is taken, and deleted when it is released. An answer needs a claim that this process saw
-//! succeed, and ends with the session's right at the latest.
+//! succeed, and ends with the session's right at the latest. So an owner renews a lock without a request to the store.
 //!
 //! A store says who ends a session ([`Sessions`]). etcd does that by itself, and deletes the session's claims. A former leader
 //! of etcd can do it by its own clock, so a session is renewed only in the raft term in which it began. In any other, the process
@@ -23,7 +23,11 @@
 //!
 //! In all stores, a process whose session was deleted waits before it claims again: all records may be gone (`deletion.rs`).
 //!
-//! A process that has waited long joins a *line*, which only decides whose turn it is (`name/line.rs`).
+//! Waiting processes estimate whose turn it is (`name/turns.rs`), and after a long wait they join a *line* in the store
+//! (`name/line.rs`). Neither grants the lock, so a bug there can cause a delay but never a second holder.
+//!
+//! When a sidecar stops, its shards stop first. It grants named locks until the work that it waits for has finished,
+//! because that work may need one (`Phase` in `context.rs`).
 //!
 //! Shards are such locks, which the members of a group take and release for their owners (`shards/`).
 

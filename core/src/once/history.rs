@@ -17,7 +17,7 @@ const REMEMBERED_STARTS_MAX: usize = 64;
 /// A watcher asks about as often as a run is renewed. One that has missed more changes than this has died.
 const MISSED_CHANGES_MAX: u8 = 3;
 
-/// The last read of each record.
+/// The last read of each record. It takes two reads to see whether a run is still being renewed.
 #[derive(Debug, Default)]
 pub struct History(BTreeMap<JobName, LastRead>);
 

@@ -355,12 +355,12 @@ fn a_resumed_leader_that_resigns_at_once_waits_for_the_answers_of_the_earlier_li
 #[test]
 fn a_renewal_does_not_change_the_answer_version_and_a_resignation_does() {
     let (mut scene, _) = leader();
-    let (version, answer_version) = (scene.view().version, scene.view().answer_version);
+    let (version, response_version) = (scene.view().version, scene.view().response_version);
     scene.live(T * 2);
     assert!(scene.view().version > version);
-    assert_eq!(scene.view().answer_version, answer_version);
+    assert_eq!(scene.view().response_version, response_version);
     scene.event(Event::Resign { cooldown: K });
-    assert_eq!(scene.view().answer_version, answer_version + 1);
+    assert_eq!(scene.view().response_version, response_version + 1);
 }
 
 #[test]

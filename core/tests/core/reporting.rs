@@ -51,9 +51,9 @@ fn an_answer_is_valid_until_the_right_to_lead_ends_at_most() {
 #[test]
 fn contact_and_term_are_part_of_the_answer_and_the_candidates_are_not() {
     let view = CandidateTest::new().leader().view().clone();
-    assert!(!view.has_same_answer(&View { contact: StoreContact::Unreachable, ..view.clone() }));
-    assert!(!view.has_same_answer(&View { lead: None, ..view.clone() }));
-    assert!(view.has_same_answer(&View { candidates: Vec::new(), ..view.clone() }));
+    assert!(!view.has_same_response(&View { contact: StoreContact::Unreachable, ..view.clone() }));
+    assert!(!view.has_same_response(&View { lead: None, ..view.clone() }));
+    assert!(view.has_same_response(&View { candidates: Vec::new(), ..view.clone() }));
 }
 
 #[test]

@@ -128,7 +128,7 @@ impl Events {
                 }
             };
             if let Some(leading) = snapshot.leading().filter(|leading| Some(leading.term) == term) {
-                guard.record_expiry(leading.promised);
+                guard.record_expiry(leading.expiry);
             }
             self.head_sent = true;
             if sent + left == bytes.len() {

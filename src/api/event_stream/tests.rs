@@ -45,7 +45,7 @@ fn test_view(leads: bool) -> Arc<View> {
     let term = Term { epoch: Epoch(0), token: Revision(7) };
     let until = Until::from_renewal(now, Duration::from_mins(1), Duration::from_secs(3));
     Arc::new(View {
-        answer_version: u64::from(!leads),
+        response_version: u64::from(!leads),
         state: if leads { PublicState::Leading } else { PublicState::Standby },
         lead: leads.then_some(Lead { term, until }),
         ..View::starting(term.epoch, now.wall)

@@ -8,12 +8,12 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
 
-use crate::api::answer::LeaderBody;
 use crate::api::connection::{PendingExtension, record_validity};
 use crate::api::owner_request::refuse_owner;
 use crate::api::query::{bad_request, query_pairs, truncated};
 use crate::api::refusal::{Refusal, json};
 use crate::api::shared::Shared;
+use crate::api::snapshot::LeaderBody;
 use crate::api::term_headers::with_term_headers;
 use crate::api::validity::AskedValidity;
 use crate::ids::Term;

@@ -9,7 +9,6 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 
-use crate::api::answer::{LeaderBody, ViewSnapshot};
 use crate::api::connection::{PendingExtension, PendingResponse};
 use crate::api::detached::Detached;
 use crate::api::event_source::{EventContent, EventWriter, Events};
@@ -18,6 +17,7 @@ use crate::api::query::is_addressed_to;
 use crate::api::refusal::Refusal;
 use crate::api::sender::refuse_other_sites;
 use crate::api::shared::Shared;
+use crate::api::snapshot::{LeaderBody, ViewSnapshot};
 use crate::api::validity::AskedValidity;
 use crate::telemetry::metrics::{PushKind, RequestPath};
 

@@ -5,25 +5,25 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 
-use crate::api::answer::Leading;
 use crate::api::connection::PendingResponse;
 use crate::api::query::{Parameters, read_owner};
 use crate::api::refusal::Refusal;
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
+use crate::api::snapshot::Leading;
 use crate::locks::Owner;
 use crate::time::Instant;
 use crate::workers::{WorkerLoss, Workers};
 
 /// Records the promise of an answer to this owner, unless another one acts. Returns whether the owner may act.
 pub(super) fn grant(shared: &Shared, pending: &PendingResponse, owner: &Owner, now: Instant, leading: Leading) -> bool {
-    if !shared.valid_responses().grant_to(owner, now, leading.promised) {
+    if !shared.valid_responses().grant_to(owner, now, leading.expiry) {
         return false;
     }
     // The promise is recorded for the owner alone, because it can end early.
     pending.record_leading(now, leading.term);
-    if leading.promised > now {
-        shared.workers().update(|workers, now| workers.on_answer(owner, now, leading.promised));
+    if leading.expiry > now {
+        shared.workers().update(|workers, now| workers.on_answer(owner, now, leading.expiry));
     }
     true
 }

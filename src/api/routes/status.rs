@@ -7,10 +7,10 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
 
-use crate::api::answer::NameBody;
 use crate::api::connection::{PendingExtension, record_validity};
 use crate::api::refusal::{Refusal, json};
 use crate::api::shared::Shared;
+use crate::api::snapshot::NameBody;
 use crate::api::status::{StatusBody, StoredStatusBody};
 use crate::api::term_headers::with_term_headers;
 use crate::api::validity::AskedValidity;

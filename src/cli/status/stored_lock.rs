@@ -121,7 +121,7 @@ mod tests {
         };
         ElectionSnapshot {
             lock_key: KEY.into(),
-            holder_key: Some(candidate("web-1", 11)).filter(|key| key.is_of(&lock)),
+            holder_key: Some(candidate("web-1", 11)).filter(|key| key.is_of_holder(&lock)),
             lock: Some(lock),
             candidates: vec![candidate("web-0", 10), candidate("web-1", 11), candidate("web-2", 12)],
             candidates_total: 3,

@@ -138,7 +138,7 @@ impl CurrentProcess {
             Participation::Observer => return ResumeDecision::Release(ReleaseReason::NeverLeads),
             Participation::Candidate => {}
         }
-        if state.is_of_move() {
+        if state.was_moving_lease() {
             return ResumeDecision::Release(ReleaseReason::Move);
         }
         if state.is_for_release {

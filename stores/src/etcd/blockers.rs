@@ -28,14 +28,14 @@ struct ResetMarkJson {
 
 /// The keys of one election that can forbid leading.
 #[derive(Debug)]
-pub(super) struct VetoKeys {
+pub(super) struct BlockerKeys {
     lock: LockKeyName,
     /// How many kinds of veto etcd's permissions hide from this user.
     hidden: AtomicUsize,
     has_warned: AtomicBool,
 }
 
-impl VetoKeys {
+impl BlockerKeys {
     pub(super) fn new(lock: &LockKeyName) -> Self {
         Self { lock: lock.clone(), hidden: AtomicUsize::new(0), has_warned: AtomicBool::new(false) }
     }
@@ -138,7 +138,7 @@ impl VetoKeys {
 
 /// Whether the key has candidates with another layout than that of `lock`.
 pub(super) async fn sees_other_candidates(session: &Session, lock: &LockKeyName) -> Result<bool, CallError> {
-    let keys = VetoKeys::new(lock);
+    let keys = BlockerKeys::new(lock);
     let (_, blockers) = keys.read_with(&mut session.client().await?, |reads| Txn::new().and_then(reads)).await?;
     Ok(blockers.other_layout)
 }

@@ -130,7 +130,7 @@ pub(super) fn store_error(CallError { kind, message }: &CallError, prefix: &str)
 }
 
 /// The error for an answer that lacks a field which etcd always sends.
-pub(super) fn missing_in_answer(what: &str) -> CallError {
+pub(super) fn missing_in_response(what: &str) -> CallError {
     call_error(CallErrorKind::Other, format!("the answer lacks {what}"))
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use etcd_client::{Client, Compare, CompareOp, KeyValue, PutOptions, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use serde::{Deserialize, Serialize};
 
-use super::blockers::VetoKeys;
+use super::blockers::BlockerKeys;
 use super::error::from_client_error;
 use crate::election::etcd::{Blockers, CallError, CallErrorKind, HeldKey, Layout};
 use crate::ids::{LeaseId, Revision};
@@ -111,7 +111,7 @@ impl HeldAccess {
     pub(super) async fn read_with(
         &self,
         client: &mut Client,
-        blockers: &VetoKeys,
+        blockers: &BlockerKeys,
         build: impl Fn(Vec<TxnOp>, Option<HeldOps<'_>>) -> Txn,
     ) -> Result<(TxnResponse, Blockers), CallError> {
         let (mut held, mut is_foreign) = (self.permitted(), self.is_foreign());

@@ -15,7 +15,7 @@ use tonic_prost::ProstCodec;
 
 use super::connection::Service;
 use super::endpoint::Endpoint;
-use super::error::{call_error, from_status, from_transport_error, missing_in_answer};
+use super::error::{call_error, from_status, from_transport_error, missing_in_response};
 use super::session::Session;
 use super::task_report::{TaskReport, report};
 use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent, Header};
@@ -103,7 +103,7 @@ pub(super) async fn renew_once(session: &Session, lease: LeaseId) -> Result<(Hea
     let response = responses.message().await.map_err(|status| from_status(&status))?;
     let response =
         response.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"))?;
-    let header = response.header.ok_or_else(|| missing_in_answer("its header"))?;
+    let header = response.header.ok_or_else(|| missing_in_response("its header"))?;
     Ok((header.into(), response.ttl))
 }
 
@@ -143,7 +143,7 @@ async fn serve(
         };
         session.connection.note_message();
         is_waiting.send_replace(false);
-        let Some(header) = response.header else { return missing_in_answer("its header") };
+        let Some(header) = response.header else { return missing_in_response("its header") };
         report(
             &channels.reports,
             EtcdEvent::KeepAliveResponded { stream: id, header: header.into(), ttl_seconds: response.ttl },

@@ -6,8 +6,8 @@ use etcd_client::{GetOptions, KeyValue, ResponseHeader, SortOrder, SortTarget, T
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::blockers::VetoKeys;
-use super::error::{missing_in_answer, unsupported};
+use super::blockers::BlockerKeys;
+use super::error::{missing_in_response, unsupported};
 use super::held::HeldAccess;
 use crate::election::Readiness;
 use crate::election::etcd::{
@@ -31,13 +31,13 @@ pub(super) struct ElectionKeys {
     lock: LockKeyName,
     /// This candidate's identity.
     pub(super) identity: Identity,
-    pub(super) blockers: VetoKeys,
+    pub(super) blockers: BlockerKeys,
     pub(super) held: HeldAccess,
 }
 
 impl ElectionKeys {
     pub(super) fn new(lock: &LockKeyName, me: &Identity) -> Self {
-        Self { lock: lock.clone(), identity: me.clone(), blockers: VetoKeys::new(lock), held: HeldAccess::new(lock) }
+        Self { lock: lock.clone(), identity: me.clone(), blockers: BlockerKeys::new(lock), held: HeldAccess::new(lock) }
     }
 
     /// The lock key. In a queue, no key has this name: see [`Self::read_lock`].
@@ -136,7 +136,7 @@ impl ElectionKeys {
 }
 
 pub(super) fn header(header: Option<&ResponseHeader>) -> Result<Header, CallError> {
-    let header = header.ok_or_else(|| missing_in_answer("its header"))?;
+    let header = header.ok_or_else(|| missing_in_response("its header"))?;
     if header.cluster_id() == 0 {
         // Only `etcd grpc-proxy` writes headers of its own. They have no cluster id and show nothing about etcd.
         return Err(unsupported(Unsupported::GrpcProxy));

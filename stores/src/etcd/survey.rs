@@ -236,10 +236,10 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
     if blockers.other_layout {
         warnings.push("the lock key has the candidates of a queue; to see them, set --lock queue".into());
     }
-    let mut holder_key = lock.as_ref().and_then(|lock| candidates.iter().find(|key| key.is_of(lock))).cloned();
+    let mut holder_key = lock.as_ref().and_then(|lock| candidates.iter().find(|key| key.is_of_holder(lock))).cloned();
     if let Some(lock) = lock.as_ref().filter(|_| holder_key.is_none() && candidates_total > candidates.len() as u64) {
         let read = client.get(name.candidate(&lock.holder), None).await.map_err(|error| from_client_error(&error))?;
-        holder_key = read.kvs().first().map(|kv| keys.candidate_key(kv)).filter(|key| key.is_of(lock));
+        holder_key = read.kvs().first().map(|kv| keys.candidate_key(kv)).filter(|key| key.is_of_holder(lock));
     }
     let candidates = candidates.into_iter().filter(|key| as_job(key).is_none());
     let candidates = candidates.map(|key| CandidateKey { identity: key.owner().clone(), ..key }).collect();

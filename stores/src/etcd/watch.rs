@@ -7,7 +7,7 @@ use futures_util::TryFutureExt as _;
 use tokio::sync::mpsc;
 
 use super::endpoint::Endpoint;
-use super::error::{call_error, from_client_error, kind_of, missing_in_answer};
+use super::error::{call_error, from_client_error, kind_of, missing_in_response};
 use super::keys::{ElectionKeys, header, parse_announcement};
 use super::session::Session;
 use super::task_report::{TaskReport, report};
@@ -84,7 +84,7 @@ impl WatchTask {
             report(&self.reports, EtcdEvent::WatchCreated { watch: self.id, header }).await;
         }
         for event in response.events() {
-            let kv = event.kv().ok_or_else(|| missing_in_answer("the key that changed"))?;
+            let kv = event.kv().ok_or_else(|| missing_in_response("the key that changed"))?;
             let change = match (event.event_type(), &self.target) {
                 (EventType::Delete, _) => WatchedChange::Deleted(Revision(kv.mod_revision())),
                 (EventType::Put, WatchTarget::Held) => continue,

@@ -40,7 +40,7 @@ impl Candidate {
         let not_leading = self.not_leading(now);
         let view = View {
             version: self.view.version,
-            answer_version: self.view.answer_version,
+            response_version: self.view.response_version,
             state: self.leadership.public_state(),
             lead: self.leadership.lead(),
             draining: self.leadership.draining(),
@@ -67,8 +67,8 @@ impl Candidate {
         };
         if view != self.view {
             self.report_changes(&view);
-            let answer_version = view.answer_version + u64::from(!view.has_same_answer(&self.view));
-            self.view = View { version: view.version + 1, answer_version, ..view };
+            let response_version = view.response_version + u64::from(!view.has_same_response(&self.view));
+            self.view = View { version: view.version + 1, response_version, ..view };
         }
     }
 

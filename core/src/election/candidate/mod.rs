@@ -246,7 +246,7 @@ impl Candidate {
     fn saved_state_for_release(&mut self) -> Option<SavedState> {
         self.heartbeat.as_ref()?;
         let last = self.lock.out().saved_state()?.clone();
-        self.lock.may_remain(&last).then_some(SavedState { is_for_release: true, ..last })
+        self.lock.may_still_hold(&last).then_some(SavedState { is_for_release: true, ..last })
     }
 
     fn expire_leadership(&mut self, now: ClockReading) {
@@ -282,10 +282,10 @@ impl Candidate {
         loop {
             while let Some(update) = self.lock.poll_update() {
                 match (&mut self.heartbeat, &update) {
-                    (Some(heartbeat), LockUpdate::Won { term, .. }) => {
+                    (Some(heartbeat), LockUpdate::Acquired { term, .. }) => {
                         heartbeat.on_won(now, term.token, self.lock.out());
                     }
-                    (Some(heartbeat), LockUpdate::Named(named)) => heartbeat.on_named(now, *named, self.lock.out()),
+                    (Some(heartbeat), LockUpdate::DeputyNamed(id)) => heartbeat.on_named(now, *id, self.lock.out()),
                     (Some(_) | None, _) => {}
                 }
                 self.leadership.on_update(now, update, self.lock.out());

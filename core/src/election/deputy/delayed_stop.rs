@@ -66,8 +66,8 @@ impl DelayedStop {
     }
 
     /// Only an answered read ends the promises, because without the store it could not release.
-    pub(super) fn advance(&mut self, now: Instant, me: Standing, pledge: Option<&Pledge>, holder: &SeenHolder) {
-        let SeenHolder::Leader(SeenLeader { read_sent, .. }) = *holder else { return };
+    pub(super) fn advance(&mut self, now: Instant, me: Standing, pledge: Option<&Pledge>, seen: &SeenHolder) {
+        let SeenHolder::Leader(SeenLeader { read_sent, .. }) = *seen else { return };
         let next_read = read_sent.after(READ_INTERVAL);
         if read_sent < self.began || next_read <= self.next_read {
             return;
@@ -95,8 +95,8 @@ impl DelayedStop {
         self.next_read
     }
 
-    pub(super) fn is_due(self, now: Instant, me: Standing, pledge: Option<&Pledge>, holder: &SeenHolder) -> bool {
-        let may_be_named = pledge.is_some_and(|pledge| match holder {
+    pub(super) fn is_due(self, now: Instant, me: Standing, pledge: Option<&Pledge>, seen: &SeenHolder) -> bool {
+        let may_be_named = pledge.is_some_and(|pledge| match seen {
             SeenHolder::Leader(leader) => pledge.may_be_named(leader, self.began),
             SeenHolder::Unknown => true,
             SeenHolder::NoOtherLeader => false,

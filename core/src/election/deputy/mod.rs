@@ -111,7 +111,7 @@ impl Heartbeat {
         self.leader.begin_term(now.boot, token, out);
     }
 
-    /// See [`LockUpdate::Named`](super::contract::LockUpdate::Named).
+    /// See [`LockUpdate::DeputyNamed`](super::contract::LockUpdate::DeputyNamed).
     pub(super) fn on_named(&mut self, now: ClockReading, named: Option<DeputyId>, out: &mut Outbox) {
         self.leader.on_named(now.boot, named, out);
     }
@@ -130,16 +130,16 @@ impl Heartbeat {
         &mut self,
         now: ClockReading,
         me: Standing,
-        holder: &SeenHolder,
+        seen: &SeenHolder,
         out: &mut Outbox,
     ) -> bool {
-        self.standby.take_due_stop(now.boot, me, holder, out)
+        self.standby.take_due_stop(now.boot, me, seen, out)
     }
 
     /// Does what is due by the clock, by the state of the candidate, and by what the lock shows.
-    pub(super) fn advance(&mut self, now: ClockReading, me: Standing, holder: SeenHolder, out: &mut Outbox) {
+    pub(super) fn advance(&mut self, now: ClockReading, me: Standing, seen: SeenHolder, out: &mut Outbox) {
         self.leader.advance(now, me, out);
-        self.standby.advance(now.boot, me, holder, out);
+        self.standby.advance(now.boot, me, seen, out);
     }
 
     /// When [`advance`](Self::advance) is due next.

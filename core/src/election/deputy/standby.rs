@@ -141,22 +141,22 @@ impl StandbySide {
         self.stop.is_some()
     }
 
-    pub(super) fn take_due_stop(&mut self, now: Instant, me: Standing, holder: &SeenHolder, out: &mut Outbox) -> bool {
-        self.stop.iter_mut().for_each(|stop| stop.advance(now, me, self.pledge.as_ref(), holder));
+    pub(super) fn take_due_stop(&mut self, now: Instant, me: Standing, seen: &SeenHolder, out: &mut Outbox) -> bool {
+        self.stop.iter_mut().for_each(|stop| stop.advance(now, me, self.pledge.as_ref(), seen));
         if self.stop.is_some_and(|stop| stop.stage() == StopStage::Releasing) {
             self.close(now, out);
         }
-        let due = self.stop.take_if(|stop| stop.is_due(now, me, self.pledge.as_ref(), holder));
+        let due = self.stop.take_if(|stop| stop.is_due(now, me, self.pledge.as_ref(), seen));
         if due.is_some_and(|stop| now >= stop.deadline()) {
             out.report(Notice::DeputyGivesUp);
         }
         due.is_some()
     }
 
-    pub(super) fn advance(&mut self, now: Instant, me: Standing, holder: SeenHolder, out: &mut Outbox) {
+    pub(super) fn advance(&mut self, now: Instant, me: Standing, seen: SeenHolder, out: &mut Outbox) {
         // A leader that has lost its term may still be pinging, and can be the next one's deputy all the same.
         let may_serve = matches!(me.activity, Activity::StandingBy | Activity::Holding);
-        match holder {
+        match seen {
             SeenHolder::Leader(leader) if may_serve => {
                 self.seen = leader.deputy_view();
                 self.judge_pledge(now, &leader, out);

@@ -58,7 +58,7 @@ impl CandidateKey {
     /// Whether this is the key of the lock's holder. The lease must match as well as the name, because another program
     /// may use the same name. In the queue layout, the lock key and the holder's candidate key are one key.
     #[must_use]
-    pub fn is_of(&self, lock: &LockKey) -> bool {
+    pub fn is_of_holder(&self, lock: &LockKey) -> bool {
         lock.create_revision == self.create_revision || lock.holder == self.identity && lock.lease == self.lease
     }
 

@@ -168,9 +168,9 @@ impl EtcdLock {
     pub(super) fn set_desired_state(&mut self, now: ClockReading, desired: DesiredState) -> bool {
         let task = desired.task;
         let before = std::mem::replace(&mut self.link.desired, desired);
-        let is_freed = before.deputy.promised.is_some() && self.link.desired.deputy.promised.is_none();
-        if let Some(lease) = self.held_lease_mut().filter(|_| is_freed) {
-            // The window did not apply while a promise lasted. The next failure opens it again.
+        let promise_ended = before.deputy.promised.is_some() && self.link.desired.deputy.promised.is_none();
+        if let Some(lease) = self.held_lease_mut().filter(|_| promise_ended) {
+            // The reconnect window did not apply while a deputy's promise lasted. The next failure opens it again.
             lease.keep_alives.cancel_reconnect_window();
         }
         if task != before.task {
@@ -184,12 +184,10 @@ impl EtcdLock {
     }
 
     pub(super) fn poll_update(&mut self) -> Option<LockUpdate> {
-        let deadlines = self.deadlines();
-        self.link.poll(deadlines)
+        self.link.poll(self.deadlines())
     }
 
-    /// Gives up every request that has timed out, and every term that cannot go on. Runs before anything new is
-    /// decided.
+    /// Gives up what has timed out, and a term that cannot go on. Runs before anything new is decided.
     pub(super) fn expire(&mut self, now: ClockReading) {
         self.expire_requests(now);
         self.expire_probes(now);
@@ -200,13 +198,13 @@ impl EtcdLock {
     }
 
     /// Starts everything that the desired state needs and that is not in place yet. Each step looks at the current
-    /// state, and does nothing if it has nothing to do. A step marked "only" can be skipped at a first reading.
+    /// state, and does nothing unless something is due. The steps marked "only" are not part of the main job.
     pub(super) fn advance(&mut self, now: ClockReading) {
-        // Nothing may be renewed or claimed on outdated grounds.
+        // First, because the groups below renew and claim according to what this one finds.
         self.check_eligibility(now);
-        // The renewal is queued before other requests, and the claim needs the lease and the candidate key.
+        // The renewal leaves before the writes and reads below, because leadership depends on it.
         self.keep_lease_and_keys(now);
-        // Both writes compare the candidate key, so they wait for a move that the group above has just begun.
+        // These writes compare the candidate key's version, so they must see a move that has just begun, and wait.
         self.update_candidate_key(now);
         self.observe_and_claim(now);
         // These reads come after the claim, because a failover waits for the claim.

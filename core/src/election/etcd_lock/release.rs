@@ -17,9 +17,8 @@ use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
 
 /// How long to wait after the lock is free before the lease is revoked. On a revoke, etcd commits its database to disk
-/// before it applies anything else (`pendingDeleteOperations` in its `batch_tx.go`). The claim of the next leader comes
-/// at the same moment and would wait for that commit. On any disk that is fast enough for etcd, a claim takes less than
-/// this.
+/// before it applies anything else (`pendingDeleteOperations` in its `batch_tx.go`), which would delay the next
+/// leader's claim. On any disk that is fast enough for etcd, a claim takes less than this.
 const REVOKE_DELAY: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -64,8 +63,7 @@ impl Release {
 }
 
 impl EtcdLock {
-    /// Starts the release. With `leave`, the process shuts down, so it also gives up its lease and its place in the
-    /// line.
+    /// Starts the release. With `leave`, the process shuts down, so it also gives up its lease and its candidate key.
     pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
         let has_own_keys = self.held_lease().is_some_and(Lease::has_held_key)
             && self.observed_lock.lock().is_some_and(|lock| lock.holder == self.settings.identity);
@@ -119,8 +117,7 @@ impl EtcdLock {
     }
 
     /// Deletes the lock key if it still has this `create_revision` and this lease. With a deputy, the same write
-    /// deletes the candidate key, whose long lease would otherwise keep a restarted process out of the line for
-    /// minutes.
+    /// deletes the candidate key, whose long lease could keep a restarted process out of the line for minutes.
     pub(super) fn delete_lock(&mut self, now: ClockReading, create_revision: Revision, lease: LeaseId) {
         let leaves_line = self.standby_lease_use() == LeaseUse::Standby && self.lease_use() != Some(LeaseUse::Standby);
         self.request(now, Call::DeleteLock { create_revision, lease, leaves_line });

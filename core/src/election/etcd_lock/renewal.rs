@@ -82,19 +82,13 @@ impl EtcdLock {
         self.out.push(Effect::Etcd(EtcdEffect::KeepAlive { stream, endpoint, lease }));
     }
 
-    pub(super) fn on_keep_alive_response(
-        &mut self,
-        now: ClockReading,
-        stream: StreamId,
-        header: Header,
-        ttl_seconds: i64,
-    ) {
+    pub(super) fn on_keep_alive_response(&mut self, now: ClockReading, stream: StreamId, header: Header, seconds: i64) {
         let Some(lease) = self.held_lease_mut() else { return };
         let Some(attempt) = lease.renewals.take_awaiting_keep_alive(stream) else { return };
         if !self.accept_header(now, attempt.stream.endpoint, header, None) {
             return self.fail_attempt(now, &attempt, RenewalFailure::Error);
         }
-        let Some(ttl) = u64::try_from(ttl_seconds).ok().filter(|seconds| *seconds > 0).map(Duration::from_secs) else {
+        let Some(ttl) = u64::try_from(seconds).ok().filter(|seconds| *seconds > 0).map(Duration::from_secs) else {
             return self.on_lease_gone(now, &attempt, header);
         };
         self.response_time.note(now.boot.since(attempt.sent.boot));
@@ -192,7 +186,7 @@ impl EtcdLock {
                 if self.is_superseded(candidate.as_ref().and_then(CandidateKey::writer)) {
                     self.on_superseded();
                 } else {
-                    self.on_own_keys_read(response.header, lock.as_ref(), candidate);
+                    self.on_own_keys_read(response.header.revision, lock.as_ref(), candidate);
                     self.on_confirmed(now, &attempt, keep_alive, response.header, lock);
                     self.restore_held_key(now);
                 }
@@ -223,8 +217,7 @@ impl EtcdLock {
         }
     }
 
-    /// Whether this is the lock key as this process has last written it, and belongs to the current term if there is
-    /// one.
+    /// Whether the lock key is unchanged since this process wrote it, and belongs to the current term if there is one.
     fn is_lock_key_of_term(&self, lock: Option<&LockKey>) -> bool {
         let Some(lock) = lock else { return false };
         let same_term = match self.link.status {
@@ -234,8 +227,7 @@ impl EtcdLock {
         self.is_own_lock_key(lock) && same_term
     }
 
-    /// Extends the leadership deadline. If this candidate holds the lock but does not lead, it continues or starts a
-    /// term.
+    /// Extends the leadership deadline. A candidate that holds the lock without leading continues or starts a term.
     fn on_renewal_confirmed(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: KeepAliveResponse) {
         if !self.may_extend_deadline(keep_alive) {
             self.schedule_next_renewal(now, attempt);
@@ -257,16 +249,15 @@ impl EtcdLock {
         if self.link.is_in_jeopardy() {
             // While a deputy's promise is missing, the lock still counts as unused. Otherwise `note_unused_lock` would
             // start the next renewal at once, again and again.
-            if !self.link.limit(deadlines).earliest().passed(now) {
+            if !self.link.limit_by_promise(deadlines).earliest().passed(now) {
                 self.campaign.end_unused_time();
             }
-            self.link.regain(deadlines);
+            self.link.report_regained(deadlines);
         } else if self.link.is_standing_by()
             && self.may_lead_without_claim()
             && let Some(token) = self.token_to_lead_with()
         {
-            // With a deputy, every term begins here, because the claim is made with a lease that is too short to lead
-            // with.
+            // With a deputy, every term begins here, because a standby's lease is too short to lead with.
             let reason = if self.standby_lease_use() == LeaseUse::Standby { Reason::Claimed } else { Reason::Adopted };
             self.start_term(now, token, reason);
         }
@@ -298,8 +289,7 @@ impl EtcdLock {
     fn schedule_next_renewal(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
         let interval = self.renewal_interval();
         let next = attempt.sent.boot.after(interval);
-        // Attempts that started at about the same time as this one would hardly extend the deadline, so they are given
-        // up.
+        // Attempts from about the same time as this one would hardly extend the deadline, so they are given up.
         let useful_from = attempt.sent.boot.after(interval.min(self.attempt_timeout()));
         let Some(lease) = self.held_lease_mut() else { return };
         let superfluous = lease.renewals.on_success(attempt.stream, next.max(now.boot), useful_from);
@@ -321,8 +311,7 @@ impl EtcdLock {
         }
     }
 
-    /// An attempt that has timed out counts as failed, so that another one starts. Its stream stays open, because etcd
-    /// may be merely slow.
+    /// An attempt that times out counts as failed, so another one starts. Its stream stays open, in case etcd is slow.
     pub(super) fn expire_attempts(&mut self, now: ClockReading) {
         let timeouts = self.timeouts();
         let Some(lease) = self.held_lease_mut() else { return };

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::worker::CALM;
-use crate::election::contract::Search;
+use crate::election::contract::StandbySearch;
 use crate::election::event::CommandState;
 use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
@@ -138,11 +138,11 @@ impl CommandWatch {
         self.failures.is_some_and(|it| it.verdict == Verdict::HandOver)
     }
 
-    pub(super) fn search(&self) -> Search {
+    pub(super) fn search(&self) -> StandbySearch {
         match self.failures.map(|it| it.verdict) {
-            None => Search::None,
-            Some(Verdict::Tolerated | Verdict::Failing) => Search::Passive,
-            Some(Verdict::HandOver) => Search::AnyStandby,
+            None => StandbySearch::None,
+            Some(Verdict::Tolerated | Verdict::Failing) => StandbySearch::Passive,
+            Some(Verdict::HandOver) => StandbySearch::AnyStandby,
         }
     }
 

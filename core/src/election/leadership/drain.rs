@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use super::Leadership;
-use super::state::{CandidateState, StandingDown, StepDownPhase};
 use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::reason::Reason;
@@ -16,7 +15,7 @@ use crate::timings::RELEASE_RESERVE;
 
 impl Leadership {
     /// Call this before each voluntary step-down, and also if one is under way.
-    pub(super) fn on_step_down(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
+    pub(super) fn begin_or_cut_drain(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
         // A native sidecar gets SIGTERM last, so the application closes its port first, while it finishes its work.
         if reason.is_planned() || (reason == Reason::AppUnhealthy && self.ends_by.is_some()) {
             let has_work = self.has_owners || self.work_can_drain();
@@ -51,13 +50,7 @@ impl Leadership {
     }
 
     fn awaits_owner(&self) -> bool {
-        let CandidateState::StandingDown(StandingDown {
-            phase: StepDownPhase::AwaitingClients { awaited, .. }, ..
-        }) = self.state
-        else {
-            return false;
-        };
-        self.has_owners && awaited.responses.is_some()
+        self.has_owners && self.state.awaited().responses.is_some()
     }
 
     /// The end of a drain of this length. The release must still fit into the pod's grace period.

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::Leadership;
-use super::state::{CandidateState, StandingDown, StepDownPhase};
+use super::state::{CandidateState, StepDownPhase};
 use crate::election::effect::{Effect, LabelUpdate, Role};
 use crate::election::outbox::Outbox;
 use crate::election::settings::Participation;
@@ -79,9 +79,7 @@ impl Leadership {
             return;
         }
         self.label.removal = None;
-        if let CandidateState::StandingDown(StandingDown { phase: StepDownPhase::RemovingLabel { .. }, .. }) =
-            self.state
-        {
+        if let Some(StepDownPhase::RemovingLabel { .. }) = self.state.phase() {
             self.state.set_phase(StepDownPhase::Releasing);
         }
     }

@@ -20,7 +20,7 @@ mod worker;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::contract::{DeputyDesiredState, DesiredState, LeaderDeadlines, LockTask, LockUpdate, Search};
+use super::contract::{DeputyDesiredState, DesiredState, LeaderDeadlines, LockTask, LockUpdate, StandbySearch};
 use super::deputy::{Activity, Standing};
 use super::effect::Effect;
 use super::event::LockCheck;
@@ -145,7 +145,7 @@ impl Leadership {
         let is_of_job = self.is_of_job();
         let seeks_successor =
             is_of_job || self.preference.is_some() || matches!(self.service, Service::KubeletSilent { .. });
-        let search = if seeks_successor { Search::Active } else { self.worker.search() };
+        let search = if seeks_successor { StandbySearch::Active } else { self.worker.search() };
         DesiredState {
             task,
             responses_are_valid,
@@ -205,7 +205,7 @@ impl Leadership {
                 self.responses_valid_until = self.inherited_responses_until;
             }
             LockUpdate::CoolDownEnded => self.cool_down = None,
-            LockUpdate::Won { term, deadlines, reason } => {
+            LockUpdate::Acquired { term, deadlines, reason } => {
                 self.cool_down = None;
                 self.deadlines = Some(deadlines);
                 self.transition(reason, out, |state| state.lead(term));
@@ -217,7 +217,7 @@ impl Leadership {
                 }
             }
             LockUpdate::Regained(deadlines) => self.continue_term_after_jeopardy(now, deadlines, out),
-            LockUpdate::Named(_) => {}
+            LockUpdate::DeputyNamed(_) => {}
             LockUpdate::Lost(reason) => self.on_lock_lost(now, reason, out),
             LockUpdate::MustResign(reason) => self.on_resign(now, self.forced_cool_down(), reason, out),
             LockUpdate::Standbys(standbys) => self.on_standbys(now, standbys),

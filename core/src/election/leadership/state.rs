@@ -95,6 +95,22 @@ impl CandidateState {
         }
     }
 
+    /// `None` unless the candidate steps down.
+    pub(super) const fn phase(&self) -> Option<StepDownPhase> {
+        if let Self::StandingDown(down) = self { Some(down.phase) } else { None }
+    }
+
+    pub(super) const fn awaited(&self) -> Awaited {
+        if let Some(StepDownPhase::AwaitingClients { awaited, .. }) = self.phase() { awaited } else { Awaited::NOTHING }
+    }
+
+    /// Does nothing unless the candidate waits for its clients.
+    pub(super) const fn set_awaited(&mut self, left: Awaited) {
+        if let Self::StandingDown(StandingDown { phase: StepDownPhase::AwaitingClients { awaited, .. }, .. }) = self {
+            *awaited = left;
+        }
+    }
+
     pub(super) fn finish_starting(&mut self) {
         self.assert_legal(PublicState::Standby, matches!(self, Self::Starting));
         *self = Self::Standby;

@@ -17,7 +17,7 @@ use crate::time::{ClockReading, Instant};
 
 impl Leadership {
     pub(in crate::election) fn on_stop(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
-        self.on_step_down(now, reason, out);
+        self.begin_or_cut_drain(now, reason, out);
         match &self.state {
             CandidateState::StandingDown(StandingDown { goal: Goal::Stop, .. }) | CandidateState::Stopped => {}
             CandidateState::Leading { .. }
@@ -30,14 +30,10 @@ impl Leadership {
             {
                 self.begin_step_down(now, Goal::Stop, reason, out);
             }
-            CandidateState::StandingDown(StandingDown {
-                phase: phase @ StepDownPhase::RemovingLabel { .. }, ..
-            }) => {
-                let phase = *phase;
-                self.transition(reason, out, |state| state.step_down(Goal::Stop, phase));
-            }
             CandidateState::Starting | CandidateState::Standby | CandidateState::StandingDown(_) => {
-                self.transition(reason, out, |state| state.step_down(Goal::Stop, StepDownPhase::Releasing));
+                // A resignation that is under way keeps its phase.
+                let phase = self.state.phase().unwrap_or(StepDownPhase::Releasing);
+                self.transition(reason, out, |state| state.step_down(Goal::Stop, phase));
             }
         }
     }
@@ -49,7 +45,7 @@ impl Leadership {
         reason: Reason,
         out: &mut Outbox,
     ) {
-        self.on_step_down(now, reason, out);
+        self.begin_or_cut_drain(now, reason, out);
         let resigns = match self.state {
             CandidateState::Leading { .. } => true,
             // The candidate still led when it accepted `POST /resign`, so it must not continue the term.
@@ -73,66 +69,39 @@ impl Leadership {
         };
         let awaited = Awaited { responses: Some(id), application };
         let deadline = now.boot.after(self.settings.timings.drain_timeout());
-        self.transition(reason, out, |state| {
-            state.step_down(goal, StepDownPhase::AwaitingClients { awaited, deadline })
-        });
+        let phase = StepDownPhase::AwaitingClients { awaited, deadline };
+        self.transition(reason, out, |state| state.step_down(goal, phase));
         out.push(Effect::AwaitResponseExpiry(id));
     }
 
     pub(in crate::election) fn on_responses_expired(&mut self, expired: OpId) {
-        if let CandidateState::StandingDown(StandingDown {
-            phase: StepDownPhase::AwaitingClients { awaited, deadline },
-            ..
-        }) = self.state
-            && awaited.responses == Some(expired)
-        {
-            self.state.set_phase(StepDownPhase::AwaitingClients {
-                awaited: Awaited { responses: None, ..awaited },
-                deadline,
-            });
+        if self.state.awaited().responses == Some(expired) {
+            self.state.set_awaited(Awaited { responses: None, ..self.state.awaited() });
         }
     }
 
     pub(in crate::election) const fn awaits_application(&self) -> bool {
-        matches!(
-            self.state,
-            CandidateState::StandingDown(StandingDown { phase: StepDownPhase::AwaitingClients { awaited, .. }, .. })
-                if awaited.application
-        )
+        self.state.awaited().application
     }
 
-    pub(in crate::election) fn on_application_exit(&mut self) {
-        if let CandidateState::StandingDown(StandingDown {
-            phase: StepDownPhase::AwaitingClients { awaited, deadline },
-            ..
-        }) = self.state
-        {
-            self.state.set_phase(StepDownPhase::AwaitingClients {
-                awaited: Awaited { application: false, ..awaited },
-                deadline,
-            });
-        }
+    pub(in crate::election) const fn on_application_exit(&mut self) {
+        self.state.set_awaited(Awaited { application: false, ..self.state.awaited() });
     }
 
     /// Ends a stop's wait for 200 responses, including those of an earlier process, which went to the same clients.
-    pub(in crate::election) fn on_clients_gone(&mut self) {
-        if let CandidateState::StandingDown(StandingDown {
-            goal: Goal::Stop,
-            phase: StepDownPhase::AwaitingClients { deadline, .. },
-            ..
-        }) = self.state
+    pub(in crate::election) const fn on_clients_gone(&mut self) {
+        if let CandidateState::StandingDown(StandingDown { goal: Goal::Stop, phase, .. }) = self.state
+            && let StepDownPhase::AwaitingClients { .. } = phase
         {
             self.inherited_responses_until = None;
-            self.state.set_phase(StepDownPhase::AwaitingClients { awaited: Awaited::NOTHING, deadline });
+            self.state.set_awaited(Awaited::NOTHING);
         }
     }
 
     pub(super) fn advance_step_down(&mut self, now: ClockReading) {
-        let CandidateState::StandingDown(StandingDown { phase, .. }) = self.state else { return };
+        let Some(phase) = self.state.phase() else { return };
         match phase {
-            StepDownPhase::AwaitingClients { awaited, deadline } => {
-                self.advance_wait_for_clients(now, awaited, deadline)
-            }
+            StepDownPhase::AwaitingClients { awaited, deadline } => self.await_clients(now, awaited, deadline),
             StepDownPhase::RemovingLabel { deadline } if now.boot >= deadline => {
                 self.state.set_phase(StepDownPhase::Releasing);
             }
@@ -143,7 +112,7 @@ impl Leadership {
     /// Begins the next phase when the wait for clients is over. `deadline` ends only the wait for `awaited`. The 200
     /// responses of an earlier process expire by the clock, because this process cannot count them. The work is awaited
     /// without a limit here, because it was told to stop and is killed in time.
-    fn advance_wait_for_clients(&mut self, now: ClockReading, awaited: Awaited, deadline: Instant) {
+    fn await_clients(&mut self, now: ClockReading, awaited: Awaited, deadline: Instant) {
         if now.boot < deadline && awaited != Awaited::NOTHING {
             return;
         }
@@ -177,20 +146,13 @@ impl Leadership {
     }
 
     pub(super) fn step_down_deadline(&self) -> Option<Instant> {
-        match self.state {
-            CandidateState::StandingDown(StandingDown { phase, .. }) => match phase {
-                // `AwaitingClients` now waits for the work, which reports its end, or for an earlier process's 200
-                // responses, which have their own timer. `Releasing` waits for the lock, which has its own timers.
-                StepDownPhase::AwaitingClients { awaited: Awaited::NOTHING, .. } | StepDownPhase::Releasing => None,
-                StepDownPhase::AwaitingClients { deadline, .. } | StepDownPhase::RemovingLabel { deadline } => {
-                    Some(deadline)
-                }
-            },
-            CandidateState::Starting
-            | CandidateState::Standby
-            | CandidateState::Leading { .. }
-            | CandidateState::Jeopardy { .. }
-            | CandidateState::Stopped => None,
+        match self.state.phase()? {
+            // `AwaitingClients` now waits for the work, which reports its end, or for an earlier process's 200
+            // responses, which have their own timer. `Releasing` waits for the lock, which has its own timers.
+            StepDownPhase::AwaitingClients { awaited: Awaited::NOTHING, .. } | StepDownPhase::Releasing => None,
+            StepDownPhase::AwaitingClients { deadline, .. } | StepDownPhase::RemovingLabel { deadline } => {
+                Some(deadline)
+            }
         }
     }
 }

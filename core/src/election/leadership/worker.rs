@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use crate::election::contract::Search;
+use crate::election::contract::StandbySearch;
 use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::succession::{SUCCESSOR_CHECK_TIMEOUT, Standby};
@@ -94,17 +94,17 @@ impl WorkerWatch {
     }
 
     /// Most applications name no owner. Their leaders must not cost the store more reads.
-    pub(super) fn search(&self) -> Search {
+    pub(super) fn search(&self) -> StandbySearch {
         match (&self.vacancy, self.report.worker) {
-            (None, _) => Search::None,
-            _ if Protection::NoWorkerCheck.is_off() => Search::None,
-            (Some(Vacancy { search_at: None, .. }), Worker::Lost(_)) => Search::Active,
-            (Some(_), _) => Search::Passive,
+            (None, _) => StandbySearch::None,
+            _ if Protection::NoWorkerCheck.is_off() => StandbySearch::None,
+            (Some(Vacancy { search_at: None, .. }), Worker::Lost(_)) => StandbySearch::Active,
+            (Some(_), _) => StandbySearch::Passive,
         }
     }
 
     pub(super) fn on_standbys(&mut self, standbys: &[Standby]) {
-        let is_searching = self.search() != Search::None;
+        let is_searching = self.search() != StandbySearch::None;
         let Some(vacancy) = self.vacancy.as_mut().filter(|_| is_searching) else { return };
         let can_work = |standby: &&Standby| {
             (standby.has_worker && standby.readiness.counts_as_ready()) || Protection::HandoverToIdle.is_off()

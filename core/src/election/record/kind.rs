@@ -25,6 +25,11 @@ impl RecordKind {
         matches!(self, Self::Lease)
     }
 
+    /// Whether the store may report that the holder's process has exited, which frees the lock before its lease ends.
+    pub(in crate::election) const fn may_report_exit(self) -> bool {
+        matches!(self, Self::Plain)
+    }
+
     /// The timings with which a holder of this record leads, if it is configured with `own`. In a store that can lose
     /// writes, that is for the shortest lease that the record has named lately (`record_lock/lease_change.rs`).
     ///

@@ -33,8 +33,8 @@ impl RecordLock {
         let is_change = self.observed.record() != record.as_ref();
         // An answer may skip changes. But no other candidate has claimed while this one had the right to lead, unless
         // it has sent a release.
-        let has_right = self.limited_right().is_some_and(|deadlines| !deadlines.earliest().passed(now));
-        let has_kept_lock = has_right && self.hold.claim().is_some_and(|won| won.released_on.is_none());
+        let is_before_deadline = self.limited_deadlines().is_some_and(|deadlines| !deadlines.earliest().passed(now));
+        let has_kept_lock = is_before_deadline && self.hold.claim().is_some_and(|won| won.released_on.is_none());
         let was_last_holder = self.is_held() && (source == Source::Watch || has_kept_lock);
         if !self.observed.update(now, at, record, source, was_last_holder) {
             return;
@@ -109,7 +109,7 @@ impl RecordLock {
             } else if self.has_term() {
                 let is_urgent = self.has_outdated_note() || self.has_outdated_deputy();
                 Some((WriteKind::Renew, if is_urgent { at_once } else { self.hold.renew_at() }))
-            } else if self.wants_to_claim() && self.link.not_before().is_none() && !self.hold.is_too_late() {
+            } else if self.wants_to_claim() && self.link.cool_down_end().is_none() && !self.hold.is_too_late() {
                 // An earlier claim was confirmed too late, or a release failed: claim the lock again.
                 Some((WriteKind::Acquire, at_once))
             } else {
@@ -155,7 +155,7 @@ impl RecordLock {
             None if self.observed.standbys().is_empty() => behind_ready.after(self.campaign.claim_delay()?),
             None => behind_ready.after(self.kind.delay_behind_list(self.campaign.claim_delay()?)),
         };
-        let back = self.link.not_before().map(|until| until.min(free_from.after(self.kind.unclaimed_timeout())));
+        let back = self.link.cool_down_end().map(|until| until.min(free_from.after(self.kind.unclaimed_timeout())));
         Some(back.map_or(in_turn, |back| back.max(in_turn)))
     }
 

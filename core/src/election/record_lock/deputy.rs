@@ -27,9 +27,9 @@ impl RecordLock {
     }
 
     /// The right of the last renewal, limited by the deputy's promise. While it lasts, no other candidate has claimed.
-    pub(super) fn limited_right(&self) -> Option<LeaderDeadlines> {
+    pub(super) fn limited_deadlines(&self) -> Option<LeaderDeadlines> {
         self.hold.deadlines().map(|deadlines| {
-            if Protection::RewriteWithoutPromise.is_off() { deadlines } else { self.link.limit(deadlines) }
+            if Protection::RewriteWithoutPromise.is_off() { deadlines } else { self.link.limit_by_promise(deadlines) }
         })
     }
 
@@ -63,7 +63,7 @@ impl RecordLock {
     /// The record shows a write of this holder, with this term. All its other writes replace a version that is gone.
     pub(super) fn report_deputy(&mut self, written: Option<&NotedTerm>) {
         if self.settings.peer().is_some() {
-            self.link.notify(LockUpdate::Named(written.and_then(|term| term.deputy.as_ref()).map(|it| it.id)));
+            self.link.notify(LockUpdate::DeputyNamed(written.and_then(|term| term.deputy.as_ref()).map(|it| it.id)));
         }
     }
 

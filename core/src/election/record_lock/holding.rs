@@ -7,7 +7,7 @@ use super::dead_standbys::remove_unresponsive;
 use super::parts::WriteKind;
 use crate::election::notice::{ClaimResult, Notice};
 use crate::election::reason::Reason;
-use crate::election::record::{NotedTerm, RecordKind, RecordNote, RecordSpec, RecordWrite, SharedRecord};
+use crate::election::record::{NotedTerm, RecordNote, RecordSpec, RecordWrite, SharedRecord};
 use crate::ids::{Revision, Term};
 use crate::protections::Protection;
 use crate::time::ClockReading;
@@ -55,7 +55,7 @@ impl RecordLock {
     /// longer than the answers of this one.
     pub(super) fn noted_term(&self, now: ClockReading, token: Revision, spec: &RecordSpec) -> NotedTerm {
         let validity = self.settings.timings.answer_validity().max(self.inheritance.answers_until().since(now.boot));
-        let answer_validity = (self.kind == RecordKind::Plain).then_some(validity);
+        let answer_validity = self.kind.may_report_exit().then_some(validity);
         NotedTerm {
             acquired: spec.acquired,
             lease: spec.duration,
@@ -136,14 +136,14 @@ impl RecordLock {
     /// Makes this candidate the leader, unless leadership does not want that any more or the answer came too late. Then
     /// a later turn claims the lock again or releases it.
     fn lead_if_wanted(&mut self, now: ClockReading) {
-        let (Some(won), Some(deadlines)) = (self.hold.claim(), self.hold.right_at(now)) else { return };
+        let (Some(won), Some(deadlines)) = (self.hold.claim(), self.hold.deadlines_at(now)) else { return };
         if !self.link.is_standing_by() || !self.may_lead() {
             return;
         }
         if let Some(time) = self.campaign.takeover_time(now.boot) {
             self.out.report(Notice::TookOver(time));
         }
-        self.link.win(Term { epoch: self.settings.epoch, token: won.token }, deadlines, Reason::Claimed);
+        self.link.report_acquired(Term { epoch: self.settings.epoch, token: won.token }, deadlines, Reason::Claimed);
     }
 
     pub(super) fn on_renewed(&mut self, now: ClockReading, sent: ClockReading) {
@@ -153,9 +153,9 @@ impl RecordLock {
         self.out.report(Notice::Renewed(now.boot.since(sent.boot)));
         self.hold.on_renewed(sent);
         if self.link.is_in_jeopardy()
-            && let Some(deadlines) = self.hold.right_at(now)
+            && let Some(deadlines) = self.hold.deadlines_at(now)
         {
-            self.link.regain(deadlines);
+            self.link.report_regained(deadlines);
         }
     }
 

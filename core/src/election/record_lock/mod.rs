@@ -227,8 +227,8 @@ impl RecordLock {
     /// Ends the term, but leaves a candidate that stands down as it is: that one does not lead anyway.
     fn lose_term(&mut self, reason: Reason) {
         if self.link.term().is_some() {
-            self.hold.lose_right();
-            self.link.lose(reason);
+            self.hold.clear_deadlines();
+            self.link.report_lost(reason);
         }
     }
 

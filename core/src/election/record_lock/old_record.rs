@@ -25,7 +25,7 @@ impl RecordLock {
     /// Gives up the term if the record is old, and this candidate may not write over it.
     pub(super) fn check_old_record(&mut self, now: ClockReading) {
         let Some(won) = self.hold.claim().filter(|_| self.observed.is_old() && self.has_term()) else { return };
-        let has_right = self.limited_right().is_some_and(|deadlines| !deadlines.earliest().passed(now));
+        let is_before_deadline = self.limited_deadlines().is_some_and(|deadlines| !deadlines.earliest().passed(now));
         let is_released = won.released_on.is_some_and(|server| server != self.observed.server());
         // Not every candidate notices a restore, so another one may have claimed since, or may do so at once.
         let is_undone = self.observed.restored_at().is_some() && (won.released_on.is_some() || !self.shows_own_claim());
@@ -33,7 +33,7 @@ impl RecordLock {
         // After an operator has deleted the record, another candidate may have claimed although this one has its right.
         let noted = self.observed.record().and_then(|record| record.note.term.as_ref());
         let is_superseded = noted.is_some_and(|term| term.epoch == self.settings.epoch && term.token > won.token);
-        if (!has_right && !Protection::RewriteWithoutRight.is_off())
+        if (!is_before_deadline && !Protection::RewriteWithoutRight.is_off())
             || (is_released && !Protection::SecondRelease.is_off())
             || (is_superseded && !Protection::RewriteOverLaterTerm.is_off())
             || has_nothing_to_release
@@ -51,6 +51,6 @@ impl RecordLock {
     /// When this candidate loses the right to write over an old record.
     pub(super) fn old_record_deadline(&self) -> Option<Instant> {
         let applies = self.observed.is_old() && self.is_held() && !Protection::RewriteWithoutRight.is_off();
-        self.limited_right().filter(|_| applies).map(|deadlines| deadlines.earliest().boot())
+        self.limited_deadlines().filter(|_| applies).map(|deadlines| deadlines.earliest().boot())
     }
 }

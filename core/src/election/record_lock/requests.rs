@@ -181,7 +181,7 @@ impl RecordLock {
         let end = self
             .hold
             .release_by()
-            .or(self.limited_right().map(|deadlines| deadlines.earliest().boot()))
+            .or(self.limited_deadlines().map(|deadlines| deadlines.earliest().boot()))
             .filter(|end| now.boot < *end);
         end.map_or(interval, |end| interval.min(end.since(now.boot) / 2))
     }

@@ -110,11 +110,11 @@ impl RecordLock {
         let Some(&SavedState { term, .. }) = self.inheritance.term_to_resume() else { return };
         self.inheritance.on_lock_held();
         self.hold.on_acquired(sent, term.token, record.spec.acquired);
-        let deadlines = self.hold.right_at(now);
+        let deadlines = self.hold.deadlines_at(now);
         if let Some(deadlines) =
             deadlines.filter(|_| self.link.is_starting() && self.link.desired.task != LockTask::Watch)
         {
-            self.link.win(term, deadlines, Reason::Inherited);
+            self.link.report_acquired(term, deadlines, Reason::Inherited);
         }
     }
 
@@ -171,7 +171,7 @@ impl RecordLock {
         })
     }
 
-    pub(in crate::election) fn may_remain(&self, saved: &SavedState) -> bool {
+    pub(in crate::election) fn may_still_hold(&self, saved: &SavedState) -> bool {
         !self.history.is_barred() && !self.observed.is_old() && self.names(saved)
     }
 }

@@ -120,7 +120,7 @@ impl RecordLock {
         let relieves_job = term.is_some_and(|term| term.readiness.is_of_job()) && !me.readiness.is_of_job();
         let can_work_better = me.has_worker && line.iter().any(|other| !other.has_worker);
         self.wants_to_claim().then(|| {
-            let is_back = self.entry.seniority() == Seniority::FormerHolder && self.link.not_before().is_none();
+            let is_back = self.entry.seniority() == Seniority::FormerHolder && self.link.cool_down_end().is_none();
             if self.entry.seniority() == Seniority::New || is_back {
                 FIRST_ENTRY_DELAY_MAX
             } else if is_readier || relieves_job || can_work_better || others.any(|other| other < me.priority) {

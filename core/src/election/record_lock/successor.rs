@@ -5,7 +5,7 @@
 //! does the leader stand down. Its release keeps the name.
 
 use super::RecordLock;
-use crate::election::contract::{LockUpdate, Search};
+use crate::election::contract::{LockUpdate, StandbySearch};
 use crate::election::record::{NotedStandby, NotedSuccessor, RecordNote};
 use crate::election::succession::{Standby, Successor};
 use crate::ids::Identity;
@@ -22,7 +22,7 @@ impl RecordLock {
         if self.link.leading_term().is_none() || self.observed.is_old() {
             return;
         }
-        if self.link.desired.search != Search::None {
+        if self.link.desired.search != StandbySearch::None {
             let standby = |entry: &NotedStandby| {
                 let NotedStandby { priority, readiness, has_worker, .. } = *entry;
                 Some(Standby {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::RecordLock;
 use super::parts::Source;
 use crate::election::contract::DeputyTask;
-use crate::election::record::{RecordKind, SharedRecord};
+use crate::election::record::SharedRecord;
 use crate::election::term_end::TermEnd;
 use crate::election::term_log::{Beginning, Verdict, forced_silence_min};
 use crate::election::view::KnownLeader;
@@ -150,8 +150,8 @@ impl RecordLock {
             TermEnd::ReleasedByDeputy
         } else if has_expired {
             TermEnd::Expired
-        } else if may_have_expired || source == Source::Watch || self.kind == RecordKind::Plain {
-            // A watch would have shown a release. And the lock of a dead process in a file expires early.
+        } else if may_have_expired || source == Source::Watch || self.kind.may_report_exit() {
+            // A watch would have shown a release. And the lock of a process that has exited may expire early.
             TermEnd::Unknown
         } else {
             self.who_released(change)

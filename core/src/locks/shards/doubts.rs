@@ -1,6 +1,7 @@
 //! The members of other processes that get no share for a while, although their sessions live.
 //!
 //! Each process judges by itself. A doubt only lets it take more, so a wrong one costs balance, and no shard its owner.
+//! Processes that disagree cannot leave a shard without an owner, because a member that leaves its shards free is doubted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -8,6 +8,9 @@
 //! 2. A member claims shards only after it has written its membership, and has then read no live one with another `of`.
 //!    Its answers end with its membership at the latest (`group/admission.rs`).
 //!
+//! There is no coordinator: each process computes the assignment from the list of members (`balance.rs`). Reading all
+//! shards costs more than moving a few, so it keeps a table of them (`table.rs`), and reads rarely (`schedule.rs`).
+//!
 //! A share goes only to a member that can work. A process says that of its own members in notes (`group/notes.rs`), lets none join
 //! after crashes (`restarts.rs`), and leaves out the members of others that seem dead (`doubts.rs`).
 

@@ -6,7 +6,7 @@ use super::txn::{created_at, lock_and_candidate};
 use crate::election::etcd::{
     Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, CallError, FRONT_SIZE, Place, Response, WatchTarget,
 };
-use crate::etcd::error::{from_client_error, missing_in_answer};
+use crate::etcd::error::{from_client_error, missing_in_response};
 use crate::etcd::held::HeldOps;
 use crate::etcd::keys::{ElectionKeys, header, parse_announcement};
 use crate::ids::{Identity, LeaseId, Revision};
@@ -52,14 +52,14 @@ pub(in crate::etcd) async fn observe(
     let header = header(response.header())?;
     let mut reads = response.op_responses().into_iter().take(asked.len()).map(|read| match read {
         TxnOpResponse::Get(read) => Ok(read),
-        TxnOpResponse::Put(_) | TxnOpResponse::Delete(_) | TxnOpResponse::Txn(_) => Err(missing_in_answer("a read")),
+        TxnOpResponse::Put(_) | TxnOpResponse::Delete(_) | TxnOpResponse::Txn(_) => Err(missing_in_response("a read")),
     });
-    let lock = reads.next().ok_or_else(|| missing_in_answer("the lock key"))??;
+    let lock = reads.next().ok_or_else(|| missing_in_response("the lock key"))??;
     let lock = lock.kvs().first().map(|kv| keys.lock_key(kv));
     if !unless.is_empty() && response.succeeded() {
         return Ok(Response { header, body: Body::PlaceKept { lock, blockers } });
     }
-    let oldest = reads.next().ok_or_else(|| missing_in_answer("the candidates"))??;
+    let oldest = reads.next().ok_or_else(|| missing_in_response("the candidates"))??;
     let around = reads.collect::<Result<Vec<_>, _>>()?;
     let candidates = |kvs: &[etcd_client::KeyValue]| kvs.iter().map(|kv| keys.candidate_key(kv)).collect::<Vec<_>>();
     Ok(Response {

@@ -3,7 +3,7 @@
 use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse, TxnResponse};
 
 use crate::election::etcd::{Body, CallError, Response};
-use crate::etcd::error::missing_in_answer;
+use crate::etcd::error::missing_in_response;
 use crate::etcd::keys::{ElectionKeys, header};
 use crate::ids::{LeaseId, Revision};
 
@@ -32,8 +32,8 @@ pub(super) fn reads(response: &TxnResponse) -> impl Iterator<Item = Option<etcd_
 /// The results of the first two reads in a transaction, whatever it wrote.
 pub(super) fn lock_and_candidate(response: &TxnResponse) -> Result<[Option<etcd_client::KeyValue>; 2], CallError> {
     let mut reads = reads(response);
-    let lock = reads.next().ok_or_else(|| missing_in_answer("the lock key"))?;
-    let candidate = reads.next().ok_or_else(|| missing_in_answer("the candidate key"))?;
+    let lock = reads.next().ok_or_else(|| missing_in_response("the lock key"))?;
+    let candidate = reads.next().ok_or_else(|| missing_in_response("the candidate key"))?;
     Ok([lock, candidate])
 }
 

@@ -13,7 +13,7 @@ use super::keys::{ClaimKeys, session_in, version};
 use super::layouts::OtherLayout;
 use crate::claim_access::WithExpiry;
 use crate::election::etcd::CallError;
-use crate::etcd::error::{from_client_error, from_status, from_transport_error, missing_in_answer};
+use crate::etcd::error::{from_client_error, from_status, from_transport_error, missing_in_response};
 use crate::etcd::keys::header;
 use crate::etcd::session::Session;
 use crate::formats::claim::claim_json;
@@ -68,7 +68,7 @@ pub(super) async fn write(
                 return Ok(Answer::OthersWait);
             }
             Some(TxnOpResponse::Txn(inner)) => inner.succeeded(),
-            Some(_) | None => return Err(missing_in_answer("the result of a nested transaction")),
+            Some(_) | None => return Err(missing_in_response("the result of a nested transaction")),
         };
         Ok(match (has_succeeded, operation) {
             (false, _) => Answer::Conflict,

@@ -19,9 +19,8 @@ use crate::election::succession::successor_timeout;
 use crate::ids::{LeaseId, Revision, Term};
 use crate::time::{ClockReading, Instant};
 
-/// The heir, who is first in line, claims at once. Every other standby waits for a random time between these two
-/// limits, so that they do not all claim together. The minimum is longer than a claim takes on a loaded etcd (p99 12 ms
-/// on three members).
+/// The heir claims at once. Every other standby waits for a random time between these limits, so that not all claim
+/// together. The minimum is longer than a claim takes on a loaded etcd (p99 12 ms on three members).
 const CLAIM_DELAY_MIN: Duration = Duration::from_millis(100);
 const CLAIM_DELAY_MAX: Duration = Duration::from_millis(200);
 /// A lock that stays free for this long is wanted by no other candidate, so a candidate that has resigned may claim it.
@@ -101,7 +100,7 @@ impl EtcdLock {
                 behind_ready.after(self.campaign.claim_delay? + CLAIM_DELAY_MAX.saturating_sub(CLAIM_DELAY_MIN) * turns)
             }
         };
-        let after_cool_down = self.link.not_before().map(|until| until.min(free_since.after(UNCLAIMED_TIMEOUT)));
+        let after_cool_down = self.link.cool_down_end().map(|until| until.min(free_since.after(UNCLAIMED_TIMEOUT)));
         Some(after_cool_down.map_or(in_turn, |at| at.max(in_turn)))
     }
 
@@ -168,7 +167,7 @@ impl EtcdLock {
         if self.settings.peer().is_some() {
             self.change_lease(Lease::on_led_with_deputy);
         }
-        self.link.win(Term { epoch: self.settings.epoch, token }, deadlines, reason);
+        self.link.report_acquired(Term { epoch: self.settings.epoch, token }, deadlines, reason);
     }
 
     /// The fencing token of the lock key, if that key is this candidate's and nothing forbids leading with it. A key
@@ -183,7 +182,7 @@ impl EtcdLock {
         if self.follows_a_deleted_lock(lock) || lease.usage() == LeaseUse::LedWithDeputy {
             return None;
         }
-        let is_cooling_down = self.link.not_before().is_some() && !self.pending.is_pending(Operation::Claim);
+        let is_cooling_down = self.link.cool_down_end().is_some() && !self.pending.is_pending(Operation::Claim);
         let may_lead = !self.has_seen_reset() && self.may_lead() && !is_cooling_down;
         (may_lead && self.is_own_lock_key(lock)).then_some(lock.create_revision)
     }

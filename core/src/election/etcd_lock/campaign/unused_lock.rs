@@ -35,7 +35,7 @@ impl EtcdLock {
         if now.boot >= since.after(self.unused_time_max()) {
             if self.link.is_in_jeopardy() {
                 self.abandon_lease(now);
-                self.link.lose(Reason::LeaseLost);
+                self.link.report_lost(Reason::LeaseLost);
             } else if self.link.is_standing_by() {
                 self.abandon_lease(now);
             }

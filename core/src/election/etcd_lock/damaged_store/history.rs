@@ -33,8 +33,7 @@ struct LostHistory {
 impl SeenLock {
     const NONE: Self = Self { at: Revision(0), token: Revision(0), lease: None };
 
-    /// Whether no store can have `later` after this key: its token is lower, or the same although another lease has
-    /// created it.
+    /// Whether `later` cannot follow this key: its token is lower, or equal although another lease has created it.
     fn contradicts(&self, later: &LockKey) -> bool {
         let is_other_claim = later.is_unmodified() && later.lease != self.lease;
         later.create_revision < self.token || (later.create_revision == self.token && is_other_claim)
@@ -77,7 +76,7 @@ impl History {
     }
 
     /// The store has lost this history.
-    pub fn lose(&mut self, endpoints: &EndpointPool) {
+    pub(super) fn lose(&mut self, endpoints: &EndpointPool) {
         let revisions = endpoints.ids().map(|id| endpoints.revision(id)).collect();
         self.lost = Some(LostHistory { revisions, lock: self.lock });
     }

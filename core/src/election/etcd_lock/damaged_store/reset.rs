@@ -41,9 +41,8 @@ impl EtcdLock {
         }
     }
 
-    /// Remembers the revision of each response from this candidate's store, also if no code waits for the response any
-    /// more. If the store shows a lower revision later, it was reset, and a candidate that knew the higher one must not
-    /// lead in it.
+    /// Remembers the revision of each response from this candidate's store, even of one that was given up. If the store
+    /// shows a lower revision later, it was reset, and a candidate that knew the higher one must not lead in it.
     pub fn note_revision(&mut self, event: &EtcdEvent, header: Header) {
         if !self.endpoints.is_pinned_cluster(header.cluster) {
             return;
@@ -93,7 +92,7 @@ impl EtcdLock {
         let must_expire =
             self.must_keep_keys() || self.link.term().is_some() || (self.link.is_follower() && self.is_resuming());
         if self.link.term().is_some() {
-            self.link.lose(Reason::StoreReset);
+            self.link.report_lost(Reason::StoreReset);
         }
         self.pending.give_up_all();
         self.watches.close_all(&mut self.out);

@@ -4,7 +4,7 @@
 //! may have registered again. Only a response that shows the lock key of its term in the same revision does.
 
 use crate::election::contract::{LockStatus, LockTask, LockUpdate, Naming};
-use crate::election::etcd::{Call, CandidateKey, CandidateRecord, Header, LockKey, Operation};
+use crate::election::etcd::{Call, CandidateKey, CandidateRecord, LockKey, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::ids::{LeaseId, Revision};
 use crate::protections::Protection;
@@ -49,33 +49,28 @@ impl EtcdLock {
         awaited.cloned().or(is_due.then_some(Call::Appoint { lease, token, replaces: key.mod_revision, record }))
     }
 
-    pub fn on_appointed(
-        &mut self,
-        now: ClockReading,
-        header: Header,
-        lock: Option<LockKey>,
-        candidate: Option<CandidateKey>,
-    ) {
-        if self.is_superseded(candidate.as_ref().filter(|key| self.has_own_lease(key)).and_then(CandidateKey::writer)) {
+    pub fn on_appointed(&mut self, now: ClockReading, at: Revision, lock: Option<LockKey>, key: Option<CandidateKey>) {
+        if self.is_superseded(key.as_ref().filter(|key| self.has_own_lease(key)).and_then(CandidateKey::writer)) {
             self.on_superseded();
         } else {
-            self.on_own_keys_read(header, lock.as_ref(), candidate);
+            self.on_own_keys_read(at, lock.as_ref(), key);
         }
         if !Protection::FreeWithoutLock.is_off() {
-            self.on_lock_observed(now, header.revision, lock);
+            self.on_lock_observed(now, at, lock);
         }
     }
 
     /// Reports which deputy one revision of both keys names.
-    pub fn on_own_keys_read(&mut self, header: Header, lock: Option<&LockKey>, key: Option<CandidateKey>) {
+    pub fn on_own_keys_read(&mut self, at: Revision, lock: Option<&LockKey>, key: Option<CandidateKey>) {
         let Some((token, _)) = self.appointing_term() else { return };
         let is_held = lock.is_some_and(|lock| lock.create_revision == token && lock.lease.is_some());
         // A write that names a deputy can succeed until the version that it replaces is gone.
-        let version = key.as_ref().map_or(header.revision, |key| key.mod_revision);
+        let version = key.as_ref().map_or(at, |key| key.mod_revision);
         if (is_held || Protection::FreeWithoutLock.is_off()) && version > self.deputy.naming_replaces {
-            self.link.notify(LockUpdate::Named(key.as_ref().and_then(CandidateKey::deputy).map(|deputy| deputy.id)));
+            self.link
+                .notify(LockUpdate::DeputyNamed(key.as_ref().and_then(CandidateKey::deputy).map(|deputy| deputy.id)));
         }
-        let is_current = self.own_key.stored().is_some_and(|known| known.mod_revision <= header.revision);
+        let is_current = self.own_key.stored().is_some_and(|known| known.mod_revision <= at);
         if is_current {
             self.on_own_key_returned(key);
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::keep_alives::KeepAliveResponse;
 use super::renewal_attempts::KeepAliveStream;
-use super::{Lease, LeaseState};
+use super::{Lease, LeaseState, OWN_KEY_WRITES};
 use crate::election::contract::LeaderDeadlines;
 use crate::election::etcd::{Call, Operation};
 use crate::election::etcd_lock::EtcdLock;
@@ -77,7 +77,7 @@ impl EtcdLock {
         self.drop_lease();
         if self.link.term().is_some() {
             self.forget_ahead();
-            self.link.lose(Reason::LeaseLost);
+            self.link.report_lost(Reason::LeaseLost);
         } else {
             self.on_nothing_to_release();
         }
@@ -96,17 +96,7 @@ impl EtcdLock {
         self.own_key.forget_lease();
         self.campaign.end_unused_time();
         self.recovery.on_lease_ended();
-        let attaching = [
-            Operation::Grant,
-            Operation::Register,
-            Operation::Amend,
-            Operation::Appoint,
-            Operation::Unregister,
-            Operation::Claim,
-            Operation::Move,
-            Operation::Resume,
-        ];
-        for operation in attaching {
+        for operation in OWN_KEY_WRITES.into_iter().chain([Operation::Grant, Operation::Move]) {
             self.pending.give_up(operation);
         }
         streams
@@ -129,8 +119,7 @@ impl EtcdLock {
         self.pending.give_up(Operation::DeleteLock);
         self.lease = LeaseState::Revoking(id);
         self.request(now, Call::Revoke { lease: id });
-        // The streams are closed after the revoke, because closing them costs etcd time, and other candidates are
-        // waiting.
+        // Other candidates wait for the revoke, so it goes first. Closing a stream costs etcd time too.
         self.close_streams(streams);
     }
 

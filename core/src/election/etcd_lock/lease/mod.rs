@@ -7,7 +7,7 @@ mod renewal_attempts;
 
 use std::time::Duration;
 
-use crate::election::etcd::LockKey;
+use crate::election::etcd::{LockKey, Operation};
 use crate::ids::{LeaseId, RaftTerm, Revision};
 use crate::time::Instant;
 pub use keep_alives::KeepAliveResponse;
@@ -15,6 +15,16 @@ use keep_alives::KeepAlives;
 pub use move_keys::KnownRaftTerm;
 use renewal_attempts::Renewals;
 pub use renewal_attempts::{AttemptStage, DueAttempt, KeepAliveStream, RenewalAttempt};
+
+/// The calls that write this candidate's key.
+const OWN_KEY_WRITES: [Operation; 6] = [
+    Operation::Register,
+    Operation::Amend,
+    Operation::Appoint,
+    Operation::Unregister,
+    Operation::Claim,
+    Operation::Resume,
+];
 
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "there is one, and it is held nearly all of the time")]
@@ -64,8 +74,7 @@ pub struct Lease {
     original_id: LeaseId,
     /// The `mod_revision` that a move has given to the lock key.
     moved_at: Option<Revision>,
-    /// The `create_revision` of the `held` key that is attached to this lease, until this candidate has deleted that
-    /// key.
+    /// The `create_revision` of this lease's `held` key, until this candidate has deleted that key.
     held_key_revision: Option<Revision>,
 }
 

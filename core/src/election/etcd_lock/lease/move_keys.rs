@@ -10,7 +10,7 @@
 //! beyond the leadership deadline.
 
 use super::keep_alives::KeepAliveResponse;
-use super::{Lease, LeaseUse, MoveStep};
+use super::{Lease, LeaseUse, MoveStep, OWN_KEY_WRITES};
 use crate::election::etcd::{Call, CandidateKey, Header, LockKey, MovedKeys, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::notice::Notice;
@@ -18,20 +18,8 @@ use crate::ids::{EndpointId, LeaseId, RaftTerm, Revision};
 use crate::protections::Protection;
 use crate::time::{ClockReading, Instant};
 
-/// A move compares the versions of this candidate's keys, so it waits while one of these calls may change them.
-const WRITES_OF_OWN_KEYS: [Operation; 7] = [
-    Operation::Register,
-    Operation::Amend,
-    Operation::Appoint,
-    Operation::Unregister,
-    Operation::Claim,
-    Operation::Resume,
-    Operation::DeleteLock,
-];
-
-/// The raft term of a linearizable response. A grant that is sent afterwards is applied in this raft term or a later
-/// one. The grant's own response does not tell which, because a new etcd leader can commit a request of its
-/// predecessor.
+/// The raft term of a linearizable response. A later grant is applied in this raft term or a newer one. The grant's own
+/// response does not tell which, because a new etcd leader can commit a request of its predecessor.
 #[derive(Clone, Copy, Debug)]
 pub struct KnownRaftTerm {
     term: RaftTerm,
@@ -131,7 +119,8 @@ impl EtcdLock {
     fn keys_to_move(&self) -> Option<MovedKeys> {
         let lease = self.held_lease()?.id();
         let own = self.own_key.stored().filter(|key| key.lease == Some(lease));
-        let is_changing = WRITES_OF_OWN_KEYS.into_iter().any(|operation| self.pending.is_pending(operation));
+        let mut writes = OWN_KEY_WRITES.into_iter().chain([Operation::DeleteLock]);
+        let is_changing = writes.any(|operation| self.pending.is_pending(operation));
         if is_changing || self.is_superseded(own.and_then(CandidateKey::writer)) {
             return None;
         }
@@ -189,8 +178,7 @@ impl EtcdLock {
         lease.finish_move(lock_version, now.boot);
         self.close_streams(streams);
         self.pending.give_up(Operation::Move);
-        // A check of an endpoint in flight may show the key with the old lease, and would take it for a key of another
-        // store.
+        // A store check in flight may show the key with the old lease, which would look like another store's key.
         self.direct.give_up_checks();
         self.recovery.on_moved(id);
         self.announce_again();
@@ -199,9 +187,8 @@ impl EtcdLock {
         }
     }
 
-    /// Revokes the lease that the keys have left. A revoke costs etcd a write to disk, so it waits for the first
-    /// renewal of the new lease. By then the saved state names the new lease, too. If the revoke fails, the old lease
-    /// expires.
+    /// Revokes the lease that the keys have left. That costs etcd a write to disk, so it waits for the new lease's
+    /// first renewal. By then the saved state names the new lease, too. If the revoke fails, the old lease expires.
     pub fn revoke_replaced_lease(&mut self, now: ClockReading, endpoint: EndpointId) {
         if let Some(lease) = self.held_lease().and_then(Lease::replaced) {
             self.revoke_once(now, endpoint, lease);

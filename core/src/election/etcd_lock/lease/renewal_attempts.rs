@@ -96,8 +96,7 @@ impl Renewals {
         }
     }
 
-    /// Returns which attempt must start now. A hedge is returned only once, even if the caller finds no endpoint for
-    /// it.
+    /// A hedge is returned only once, even if the caller finds no endpoint for it.
     pub fn take_due(&mut self, now: Instant, interval: Duration) -> DueAttempt {
         let is_hedge_due = self.hedge_at.take_if(|at| now >= *at).is_some();
         match self.attempts.as_slice() {
@@ -107,16 +106,14 @@ impl Renewals {
         }
     }
 
-    /// When the next renewal may start. It does not wait for a slow confirm, or the lease would have to outlast two
-    /// whole renewals.
+    /// The next renewal does not wait for a slow confirm, or the lease would have to outlast two whole renewals.
     fn next_start(&self, interval: Duration) -> Option<Instant> {
         let after_interval = self.attempts.iter().map(|attempt| attempt.sent.boot.after(interval));
         let may_start = !self.attempts.iter().any(RenewalAttempt::awaits_keep_alive);
         may_start.then(|| after_interval.fold(self.renew_at, Instant::max))
     }
 
-    /// Starts an attempt, and returns its stream: the one in use if it is free and has the endpoint of `fresh`, or else
-    /// `fresh`.
+    /// Returns the new attempt's stream: the one in use if it is free and has the same endpoint, or else `fresh`.
     pub fn start(&mut self, now: ClockReading, fresh: KeepAliveStream, hedge_delay: Duration) -> StreamId {
         let is_free = |stream: &KeepAliveStream| !self.all().any(|it| it.stream == *stream && it.awaits_keep_alive());
         let in_use = self.stream.filter(|it| it.endpoint == fresh.endpoint && it.id >= self.oldest_stream);
@@ -147,8 +144,7 @@ impl Renewals {
         useful_from: Instant,
     ) -> Vec<KeepAliveStream> {
         let before = self.streams();
-        // A keep-alive in flight on `stream` is kept, or its response would be mistaken for that of the next
-        // keep-alive.
+        // A keep-alive in flight on `stream` stays, or its response would be mistaken for the next keep-alive's.
         self.take_where(|it| it.sent.boot < useful_from && !(it.stream == stream && it.awaits_keep_alive()));
         (self.stream, self.renew_at, self.hedge_at) = (Some(stream), renew_at, None);
         self.backoff.reset();
@@ -217,8 +213,7 @@ impl Renewals {
         overdue
     }
 
-    /// Ends the attempts whose responses no longer count, and all others on their streams. Returns the streams to
-    /// close.
+    /// Ends the attempts whose responses no longer count, and all others on their streams. Returns those streams.
     pub fn give_up_expired(&mut self, now: Instant, timeouts: Timeouts) -> Vec<KeepAliveStream> {
         let mut streams = Vec::new();
         while let Some(stream) =

@@ -11,8 +11,7 @@ use crate::time::ClockReading;
 impl EtcdLock {
     pub fn update_own_record(&mut self, now: ClockReading) {
         match self.own_record_update() {
-            // A write in flight is not replaced, because etcd may still apply it, and the key would differ from the
-            // known one.
+            // A write in flight is not given up, because etcd could still apply it without this candidate noticing.
             _ if self.pending.is_pending(Operation::Amend) && self.place().is_some() => {}
             // A move and the naming of a deputy compare the key's version, so this write waits for them.
             Some(_) if self.is_moving() || self.pending.is_pending(Operation::Appoint) => {}

@@ -131,8 +131,7 @@ impl EtcdLock {
 
     /// Handles a version of the key with this candidate's name, whoever has written it.
     pub(super) fn on_own_key_seen(&mut self, key: &CandidateKey) {
-        // Older versions do not count: until a restarted process has written the key, it has the earlier process's
-        // nonce.
+        // Old versions do not count: until a restarted process writes the key, it has the earlier process's nonce.
         if self.has_own_lease(key) && self.own_key.is_current(key) && self.is_superseded(key.writer()) {
             self.on_superseded();
         } else if self.place() == Some(key.create_revision) {

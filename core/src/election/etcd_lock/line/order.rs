@@ -74,7 +74,7 @@ pub fn candidate_ahead<'a>(
         Rank { readiness: key.readiness(), revision: key.pod_revision(), has_worker: key.has_worker(), priority }
     };
     let registered = known.iter().find(|key| key.create_revision == me);
-    line.retain(|key| key.create_revision != me && !lock.is_some_and(|lock| key.is_of(lock)));
+    line.retain(|key| key.create_revision != me && !lock.is_some_and(|lock| key.is_of_holder(lock)));
     let my_place = line.partition_point(|key| key.create_revision < me);
     let mut ranks: Vec<_> = line.iter().copied().map(rank).collect();
     ranks.insert(my_place, registered.map_or(unlisted, rank));

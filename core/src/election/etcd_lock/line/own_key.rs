@@ -28,8 +28,7 @@ pub struct OwnKey {
     stored: Option<CandidateKey>,
     /// The lease of the last other process that had registered this identity, and when this candidate first noticed it.
     taken_by: Option<(Option<LeaseId>, Instant)>,
-    /// The place of a key that disappeared although this candidate did not leave the line. The next registration clears
-    /// it.
+    /// The place of a key that disappeared although this candidate did not leave, until the next registration.
     lost_place: Option<Revision>,
 }
 

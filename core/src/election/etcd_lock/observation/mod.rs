@@ -10,7 +10,7 @@ use super::EtcdLock;
 use super::line::{Ahead, Rank, SkippableReads, candidate_ahead};
 use super::queue::drop_second_keys;
 use super::requests::WatchPurpose;
-use crate::election::contract::{DesiredState, Search};
+use crate::election::contract::{DesiredState, StandbySearch};
 use crate::election::etcd::{Call, CandidateKey, Header, LockKey, Operation, Place};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
@@ -76,7 +76,7 @@ impl EtcdLock {
         self.on_candidates_counted();
         self.on_lock_key_read(now, header, lock);
         self.note_leader_address(candidates);
-        if self.link.desired.search == Search::Passive {
+        if self.link.desired.search == StandbySearch::Passive {
             self.report_standbys(candidates);
         }
         // This comes after `on_lock_key_read`, which forgets the candidate ahead if that candidate leads now.
@@ -88,8 +88,7 @@ impl EtcdLock {
         }
     }
 
-    /// Plans the next regular read. If `lock`, which was just read, differs from what the watch has shown, the watch is
-    /// replaced.
+    /// Plans the next regular read. If this read contradicts the watch, the watch has missed a change and is replaced.
     pub(super) fn plan_next_read(&mut self, now: ClockReading, lock: Option<&LockKey>) {
         let (is_known, is_same) = (self.observed_lock.is_known(), self.observed_lock.lock() == lock);
         if is_known && !is_same {
@@ -122,8 +121,7 @@ impl EtcdLock {
         }
     }
 
-    /// Stores the lock key as of the revision `at`, unless a newer state is known. A leader whose key is gone stops
-    /// here.
+    /// Stores the lock key as of the revision `at`, unless a newer state is known. A leader without its key stops here.
     pub(super) fn on_lock_observed(&mut self, now: ClockReading, at: Revision, lock: Option<LockKey>) {
         self.note_moved_lock(now, lock.as_ref());
         if !self.observed_lock.update(now.boot, at, lock) || self.detect_store_restore(now, at) {
@@ -142,8 +140,7 @@ impl EtcdLock {
                 self.set_ahead(Ahead::Unknown, at);
             }
             self.campaign.forget_claim_delay();
-            // The watch may show this candidate's own claim first. The claim's response is still awaited, because it
-            // can save a renewal.
+            // If the watch shows this candidate's own claim first, its response is still awaited: it saves a renewal.
             if !is_own {
                 self.pending.give_up(Operation::Claim);
             }
@@ -168,7 +165,7 @@ impl EtcdLock {
             self.leave_line();
         }
         self.forget_ahead();
-        self.link.lose(reason);
+        self.link.report_lost(reason);
     }
 
     pub(super) fn observation_deadline(&self) -> Option<Instant> {

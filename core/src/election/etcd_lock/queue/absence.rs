@@ -24,7 +24,7 @@ impl EtcdLock {
     /// Until when this candidate stays out of the queue after a resignation. It may return earlier if the queue stays
     /// empty, because then no other candidate wants to lead.
     fn absent_until(&self) -> Option<Instant> {
-        let until = self.link.not_before().filter(|_| self.is_queue())?;
+        let until = self.link.cool_down_end().filter(|_| self.is_queue())?;
         let free = self.counts_as_empty_from().map(|since| since.after(UNCLAIMED_TIMEOUT));
         Some(free.map_or(until, |free| until.min(free)))
     }
@@ -59,7 +59,8 @@ impl EtcdLock {
 
     /// Whether this candidate must have no key, although it wants to lead.
     pub fn must_stay_out(&self) -> bool {
-        let waits = self.link.desired.work_is_running || self.link.not_before().is_some() || self.queue.yields_as_job;
+        let waits =
+            self.link.desired.work_is_running || self.link.cool_down_end().is_some() || self.queue.yields_as_job;
         self.is_queue() && (waits || self.is_blocked())
     }
 

@@ -18,9 +18,8 @@ use crate::random::Random;
 use crate::response_time::Timeouts;
 use crate::time::{ClockReading, Instant};
 
-/// How long an urgent call waits before it also goes to a second endpoint, so that one slow member does not prolong a
-/// failover by half a second. Standbys wait at least this long for the heir, and such a call takes far less (p99 12
-/// ms).
+/// How long an urgent call waits before it also goes to a second endpoint, so that a slow member does not prolong a
+/// failover by half a second. Standbys wait at least this long for the heir, and such a call takes 12 ms (p99).
 const URGENT_HEDGE_DELAY: Duration = Duration::from_millis(100);
 /// A change of leader waits for these calls, or a deputy's promise runs out meanwhile.
 const URGENT_OPERATIONS: [Operation; 10] = [
@@ -134,8 +133,7 @@ impl PendingRequests {
         self.0.clear();
     }
 
-    /// Ends the call to which the request `id` belongs. Returns the call and the request, or `None` if the call was
-    /// given up.
+    /// Ends the call to which the request `id` belongs, and returns both. `None` if the call was given up.
     pub(super) fn finish(&mut self, id: OpId) -> Option<(Call, SentRequest)> {
         let place = self.0.iter().position(|request| request.find(id).is_some())?;
         let request = self.0.swap_remove(place);
@@ -166,8 +164,7 @@ impl PendingRequests {
         Some((request.take_failed(place, now.boot, random).endpoint, request.call.operation()))
     }
 
-    /// Treats each request that has timed out as failed, so that its call is sent again. Returns their endpoints and
-    /// operations.
+    /// Treats each request that has timed out as failed, so that its call is sent again.
     pub fn expire(&mut self, now: Instant, random: &mut Random, timeouts: Timeouts) -> Vec<(EndpointId, Operation)> {
         let mut failures = Vec::new();
         for request in &mut self.0 {

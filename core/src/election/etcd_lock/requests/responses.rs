@@ -11,20 +11,17 @@ use crate::time::ClockReading;
 
 impl EtcdLock {
     pub fn on_response(&mut self, now: ClockReading, id: OpId, result: Result<Response, CallError>) {
-        if let Some((purpose, sent)) =
-            self.direct.finish(id, result.as_ref().is_err_and(|error| error.kind == CallErrorKind::Timeout))
-        {
-            self.on_direct_response(now, purpose, &sent, result);
-        } else if self.is_awaiting_confirm(id) {
-            self.on_confirm_response(now, id, result);
-        } else {
-            match result {
-                Ok(response) => self.on_request_succeeded(now, id, response),
-                Err(error) => {
-                    match self.pending.attached_lease(id).filter(|_| error.kind == CallErrorKind::LeaseNotFound) {
-                        Some(lease) => self.on_request_lease_missing(id, lease, error),
-                        None => self.on_request_failed(now, id, error),
-                    }
+        let error_kind = result.as_ref().err().map(|error| error.kind);
+        if let Some((purpose, sent)) = self.direct.finish(id, error_kind == Some(CallErrorKind::Timeout)) {
+            return self.on_direct_response(now, purpose, &sent, result);
+        }
+        match result {
+            _ if self.is_awaiting_confirm(id) => self.on_confirm_response(now, id, result),
+            Ok(response) => self.on_request_succeeded(now, id, response),
+            Err(error) => {
+                match self.pending.attached_lease(id).filter(|_| error.kind == CallErrorKind::LeaseNotFound) {
+                    Some(lease) => self.on_request_lease_missing(id, lease, error),
+                    None => self.on_request_failed(now, id, error),
                 }
             }
         }
@@ -57,23 +54,23 @@ impl EtcdLock {
         }
         self.reachability.note_round_trip(sent.at.boot);
         self.response_time.note(now.boot.since(sent.at.boot));
-        let header = response.header;
+        let (header, at) = (response.header, response.header.revision);
         if is_linearizable {
             self.note_raft_term(now, sent.at.boot, header.raft_term);
         }
         match (call, response.body) {
             (Call::Grant { lease, .. }, Body::Granted { ttl }) => self.on_granted(now, lease, ttl),
             (Call::Observe { place }, Body::Observed { lock, candidates, candidates_total, around, blockers }) => {
-                self.on_blockers_read(now, header.revision, blockers);
+                self.on_blockers_read(now, at, blockers);
                 let asked = place.filter(|place| Some(place.at) == self.place());
                 let around = asked.map(|_| around);
                 self.on_observed(now, header, lock, around, &candidates, candidates_total);
-                self.note_leader_key(sent.at.boot, header.revision, None, &candidates);
-                self.mark_reset(now, sent.endpoint, header.revision, blockers);
+                self.note_leader_key(sent.at.boot, at, None, &candidates);
+                self.mark_reset(now, sent.endpoint, at, blockers);
                 self.lead_if_oldest(now, &sent, header);
             }
             (Call::Observe { .. }, Body::PlaceKept { lock, blockers }) => {
-                self.on_blockers_read(now, header.revision, blockers);
+                self.on_blockers_read(now, at, blockers);
                 self.on_place_kept(now, header, lock);
             }
             (Call::Register { lease, .. }, Body::Registered(key)) => {
@@ -86,7 +83,7 @@ impl EtcdLock {
                 self.on_resumed(now, &sent, header, lease, candidate, lock);
             }
             (Call::Claim { lease, guard, .. }, Body::Claimed { won, lock, blockers }) => {
-                self.on_blockers_read(now, header.revision, blockers);
+                self.on_blockers_read(now, at, blockers);
                 if let Some(lock) = lock {
                     self.on_claimed(now, lease, &sent, header, won, lock);
                 } else {
@@ -100,10 +97,10 @@ impl EtcdLock {
             (Call::Find { only: None }, Body::Found(keys)) => self.on_standbys_found(now, &keys),
             (Call::Find { only: Some(_) }, Body::Found(keys)) => self.on_leader_found(&keys),
             (Call::Appoint { .. }, Body::Appointed { lock, candidate }) => {
-                self.on_appointed(now, header, lock, candidate);
+                self.on_appointed(now, at, lock, candidate);
             }
             (Call::ReadLeader(leader), Body::Found(keys)) => {
-                self.note_leader_key(sent.at.boot, header.revision, Some(&leader), &keys);
+                self.note_leader_key(sent.at.boot, at, Some(&leader), &keys);
             }
             (Call::ReleaseFor { version, .. }, Body::Gone) => self.on_released_for_leader(now, version),
             (Call::DeleteLock { create_revision, lease, .. }, Body::Gone) => {
@@ -174,9 +171,8 @@ impl EtcdLock {
         }
     }
 
-    /// Checks the header of a response. Returns `false` if the response comes from another store, or shows that the
-    /// store was reset. `min_revision` is present for linearizable responses, which cannot be older than what was
-    /// known.
+    /// Returns `false` if a response comes from another store, or shows that the store was reset. `min_revision` is
+    /// present for a linearizable response, which cannot be older than what was known before its request.
     pub fn accept_header(
         &mut self,
         now: ClockReading,
@@ -195,11 +191,6 @@ impl EtcdLock {
             self.renew_by(now.boot);
         }
         self.reachability.note_response(now.boot);
-        match min_revision {
-            Some(min_revision) if header.revision < min_revision => {
-                self.on_store_reset(now, min_revision, header.revision)
-            }
-            Some(_) | None => true,
-        }
+        min_revision.is_none_or(|min| header.revision >= min || self.on_store_reset(now, min, header.revision))
     }
 }

@@ -226,7 +226,7 @@ impl EtcdLock {
         self.pending.give_up(Operation::DeleteLock);
         self.forget_ahead();
         if self.link.term().is_some() {
-            self.link.lose(Reason::Superseded);
+            self.link.report_lost(Reason::Superseded);
         } else {
             self.on_nothing_to_release();
         }

@@ -29,7 +29,7 @@ impl EtcdLock {
     }
 
     /// This process has forgotten a lease that has ended, or that another process has taken over.
-    pub(in crate::election) fn may_remain(&self, saved: &SavedState) -> bool {
+    pub(in crate::election) fn may_still_hold(&self, saved: &SavedState) -> bool {
         let Held::EtcdLease { lease, other_lease, .. } = saved.held else { return false };
         let own = match &self.lease {
             LeaseState::Held(held) => held.id(),

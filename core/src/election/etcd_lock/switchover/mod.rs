@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use super::EtcdLock;
 use super::queue::drop_second_keys;
-use crate::election::contract::{LockUpdate, Search};
+use crate::election::contract::{LockUpdate, StandbySearch};
 use crate::election::etcd::{Call, CandidateKey, Operation};
 use crate::election::succession::{HandoverRefusal, Standby};
 use crate::ids::Revision;
@@ -65,9 +65,9 @@ impl EtcdLock {
     /// When a leader that seeks a successor reads the line next. A queue shows only whether somebody waits.
     fn search_deadline(&self) -> Option<Instant> {
         let is_of_use = match self.link.desired.search {
-            Search::None | Search::Passive => false,
-            Search::Active => !self.is_queue() || self.link.desired.readiness.is_of_job(),
-            Search::AnyStandby => true,
+            StandbySearch::None | StandbySearch::Passive => false,
+            StandbySearch::Active => !self.is_queue() || self.link.desired.readiness.is_of_job(),
+            StandbySearch::AnyStandby => true,
         };
         let is_needed = is_of_use && self.link.leading_term().is_some();
         (is_needed && !self.pending.is_pending(Operation::Find)).then_some(self.switchover.search_at)

@@ -101,7 +101,7 @@ impl Hold {
         self.renew_at = now.after(self.timings.keepalive_interval());
     }
 
-    pub const fn lose_right(&mut self) {
+    pub const fn clear_deadlines(&mut self) {
         self.renewal = None;
     }
 
@@ -128,13 +128,13 @@ impl Hold {
         self.claim
     }
 
-    /// A deputy's promise may limit this right: see `limited_right`.
+    /// A deputy's promise may limit this right: see `limited_deadlines`.
     pub fn deadlines(&self) -> Option<LeaderDeadlines> {
         self.renewal.map(|(_, deadlines)| deadlines)
     }
 
     /// The same right, unless it has ended.
-    pub fn right_at(&self, now: ClockReading) -> Option<LeaderDeadlines> {
+    pub fn deadlines_at(&self, now: ClockReading) -> Option<LeaderDeadlines> {
         self.deadlines().filter(|deadlines| !deadlines.earliest().passed(now))
     }
 

@@ -31,7 +31,7 @@ impl Inheritance {
             Recovery::Resume(saved) => State::Resume(saved),
             Recovery::Release { saved, .. } => State::Release(saved),
         };
-        Self { state, answers_until: recovery.answers_until(now) }
+        Self { state, answers_until: recovery.responses_valid_until(now) }
     }
 
     /// The term must not be resumed after all, or the pending claim may have succeeded.

@@ -124,8 +124,7 @@ impl EndpointPool {
         self.list.iter().all(|endpoint| endpoint.view.health != EndpointHealth::Unknown)
     }
 
-    /// If no endpoint can be used: why the first unsuitable server cannot hold a lock, for example because it is a
-    /// learner.
+    /// If no endpoint can be used: why the first unsuitable server, such as a learner, cannot hold a lock.
     pub fn unsupported(&self) -> Option<Unsupported> {
         let unsupported = |endpoint: &EndpointState| {
             if let EndpointHealth::Unsupported(what) = endpoint.view.health { Some(what) } else { None }
@@ -243,8 +242,7 @@ impl EndpointPool {
         true
     }
 
-    /// Returns the endpoints that must be probed now, and plans the next probe of each, whatever the result of this
-    /// one.
+    /// Returns the endpoints that must be probed now, and plans the next probe of each.
     pub fn take_due(&mut self, now: Instant) -> Vec<EndpointId> {
         let due: Vec<EndpointId> = self.ids().filter(|id| now >= self.list[id.0].probe_at).collect();
         for id in &due {

@@ -14,7 +14,7 @@ use crate::named::Named as _;
 use crate::time::{ClockReading, Instant, WallTime};
 use crate::timestamps::{millis, seconds};
 
-/// The view at one moment. Everything that an answer says about leading comes from here, so that status line, headers
+/// The view at one moment. Everything that a response says about leading comes from here, so that status line, headers
 /// and body cannot contradict each other.
 #[derive(Debug)]
 pub(super) struct ViewSnapshot<'a> {
@@ -22,20 +22,20 @@ pub(super) struct ViewSnapshot<'a> {
     pub(super) info: &'a SidecarInfo,
     now: ClockReading,
     version: ResponseVersion,
-    /// How long the answer is valid. Present only while this candidate leads.
+    /// Present only while this candidate leads, and its leadership deadline has not passed.
     leading: Option<Leading>,
     /// The known leader. It is this candidate only while this candidate leads.
     leader: Option<&'a KnownLeader>,
 }
 
-/// The promise of an answer that says "I lead".
+/// The validity of a response which says that this candidate leads.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Leading {
-    /// How long clients may rely on the answer.
+    /// How long clients may rely on the response.
     pub(super) valid_for: Duration,
-    /// When that time ends.
-    pub(super) promised: Instant,
-    /// The term in the answer. When this candidate no longer leads it, the answer must not be sent.
+    /// When `valid_for` ends. A release of the lock waits for this instant.
+    pub(super) expiry: Instant,
+    /// The term in the response. When this candidate no longer leads that term, the response must not be sent.
     pub(super) term: Term,
 }
 
@@ -43,7 +43,7 @@ impl<'a> ViewSnapshot<'a> {
     pub(super) fn new(view: &'a View, info: &'a SidecarInfo, nonce: ProcessNonce, now: ClockReading) -> Self {
         let leading = view.lead.filter(|_| view.leads(now)).map(|lead| {
             let valid_for = view.valid_for(now, info.timings.answer_validity());
-            Leading { valid_for, promised: now.boot.after(valid_for), term: lead.term }
+            Leading { valid_for, expiry: now.boot.after(valid_for), term: lead.term }
         });
         // Clients of `/` compare the leader's name with their own. So it must not be this candidate's name when the
         // status says that this candidate does not lead.
@@ -53,16 +53,16 @@ impl<'a> ViewSnapshot<'a> {
         Self { view, info, now, version, leading, leader }
     }
 
-    /// The same moment for a client that wants a shorter promise. The promise and `valid_for_ms` change together.
+    /// Limits the validity to what the client has asked for, both in `valid_for_ms` and for the wait before a release.
     pub(super) fn limited_to(self, asked: AskedValidity) -> Self {
         let leading = self.leading.map(|leading| {
             let valid_for = leading.valid_for.min(asked.0);
-            Leading { valid_for, promised: self.now.boot.after(valid_for), ..leading }
+            Leading { valid_for, expiry: self.now.boot.after(valid_for), ..leading }
         });
         Self { leading, ..self }
     }
 
-    /// The same moment for an owner. `is_refused`: whether another owner acts.
+    /// Adapts the version to one owner, whose response also changes when it `is_refused` because another owner acts.
     pub(super) fn for_owner(self, is_refused: bool) -> Self {
         Self { version: self.version.for_owner(is_refused), ..self }
     }
@@ -93,12 +93,11 @@ impl<'a> ViewSnapshot<'a> {
         self.leader
     }
 
-    /// Whether the answer names this candidate as the leader.
     fn names_itself(&self) -> bool {
         self.leader.is_some_and(|leader| leader.identity == self.info.identity)
     }
 
-    /// The promise of `/`: an application that reads its own name there acts as the leader.
+    /// The validity of a response of `/`: an application that reads its own name there acts as the leader.
     pub(super) fn leading_by_name(&self) -> Option<Leading> {
         self.leading.filter(|_| self.names_itself())
     }
@@ -114,7 +113,7 @@ impl<'a> ViewSnapshot<'a> {
         }
     }
 
-    /// Whether the view still says that this candidate leads, although `until` has passed.
+    /// Whether the view still says that this candidate leads, although its leadership deadline has passed.
     fn has_expired(&self) -> bool {
         self.view.lead.is_some() && self.leading.is_none()
     }
@@ -125,7 +124,7 @@ impl<'a> ViewSnapshot<'a> {
 
     fn since(&self) -> WallTime {
         match self.view.lead {
-            // There has been no leader since `until` passed. The view does not show that yet.
+            // There has been no leader since the deadline passed. The view does not show that yet.
             Some(lead) if self.leading.is_none() => ago(self.now, self.now.boot.since(lead.until.boot())),
             Some(_) | None => self.view.since,
         }
@@ -153,7 +152,7 @@ impl<'a> NameBody<'a> {
     }
 }
 
-/// The body of `/leader`, and the first fields of `/status`. Its rules for reading are those of `bellwether status`.
+/// The body of `/leader`, and the first fields of `/status`, as which `bellwether status` also reads it.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct LeaderBody {
     #[serde(default)]
@@ -179,7 +178,7 @@ pub struct LeaderBody {
 }
 
 impl LeaderBody {
-    /// `is_addressed`: whether the client means this sidecar. If not, the answer says that this sidecar does not lead.
+    /// Unless the request `is_addressed` to this sidecar, the body says that this sidecar does not lead.
     pub(super) fn of(snapshot: &ViewSnapshot<'_>, is_addressed: bool) -> Self {
         let leading = snapshot.leading().filter(|_| is_addressed);
         let leader = snapshot.leader();
