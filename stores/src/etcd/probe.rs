@@ -13,12 +13,12 @@ use super::keys::header;
 use super::pool::ATTEMPT_TIMEOUT;
 use super::session::Session;
 use super::version::advise_on_version;
-use crate::election::etcd::{Alarms, Body, CallError, CallErrorKind, Header, Response, Unsupported};
+use crate::election::etcd::{Alarms, Body, CallError, CallErrorKind, CallResult, Header, Response, Unsupported};
 use crate::ids::LeaseId;
 
 /// Requests the status. Some versions show it only to the root role (3.4.42 to 3.4.45, 3.5.28 to 3.5.31, 3.6.0 to
 /// 3.6.11). For these, version and alarms come from the pages that etcd serves over HTTP to every user.
-pub(super) async fn probe(session: &Session) -> Result<Response, CallError> {
+pub(super) async fn probe(session: &Session) -> CallResult {
     let status = async {
         match session.client().await?.status().await.map_err(|error| from_client_error(&error)) {
             Ok(status) if status.is_learner() => Err(unsupported(Unsupported::Learner)),

@@ -13,6 +13,6 @@ pub use calls::{
 };
 pub use errors::{CallError, CallErrorKind, Unsupported};
 pub use keys::{Blockers, CandidateKey, CandidateRecord, HeldKey, LockKey};
-pub use replies::{Alarms, Body, EtcdEvent, Header, Response, WatchedChange};
+pub use replies::{Alarms, Body, CallResult, EtcdEvent, Header, Response, WatchedChange};
 pub use settings::{EtcdKeys, FRONT_SIZE, Layout};
 pub use term_end_query::{Deletion, Finding, LeaseTime, REVOKE_WAIT, Subject, TermEndQuery};

@@ -14,7 +14,7 @@ pub enum EtcdEvent {
         /// The id that the request had.
         id: OpId,
         /// The response, or the error.
-        result: Result<Response, CallError>,
+        result: CallResult,
     },
     /// etcd has responded to a keep-alive. Such responses have no request id, so the core matches them by their stream.
     KeepAliveResponded {
@@ -234,3 +234,6 @@ impl WatchedChange {
         }
     }
 }
+
+/// The result of one request.
+pub type CallResult = Result<Response, CallError>;

@@ -6,7 +6,7 @@
 //! 4. `release.rs` deletes the lock key after a step-down.
 //!
 //! They build on `line/` (each candidate's own key, and who claims first), `observation/` (reads and watches of the
-//! lock key) and `requests/` (endpoints, retries and responses). `status/` only reports. Each of the other folders
+//! lock key) and `requests/` (endpoints, retries and responses). `status/` decides nothing. Each of the other folders
 //! serves one option or one kind of fault. Start with [`EtcdLock::advance`].
 
 // The main job.
@@ -56,7 +56,7 @@ use status::{LeaderAddress, TermEnds};
 use switchover::Switchover;
 
 /// The lock as this candidate knows it, and the state that is needed to acquire, renew and release it. Each folder adds
-/// methods to this type, and keeps its own state behind private fields.
+/// methods to this type. The state of an option is private to its folder.
 #[derive(Clone, Debug)]
 pub(super) struct EtcdLock {
     settings: Arc<Settings>,
@@ -208,24 +208,24 @@ impl EtcdLock {
         self.update_candidate_key(now);
         self.observe_and_claim(now);
         // These reads come after the claim, because a failover waits for the claim.
-        self.advance_switchover(now);
-        self.find_leader_address(now); // Only with a leader port.
+        self.advance_switchover(now); // Only for a switchover.
+        self.find_leader_address(now); // Only with a leader port. It also ends a former leader's search.
         // Retries come last, so that no request is repeated that a step above has given up.
         self.maintain_requests(now);
     }
 
     fn check_eligibility(&mut self, now: ClockReading) {
         self.withdraw_if_ineligible(now);
-        self.compare_stores(now); // Only with several endpoints.
-        self.note_unused_lock(now); // May bring the next renewal forward.
+        self.compare_stores(now); // A claim requires that all endpoints lead to one store.
+        self.note_unused_lock(now); // Only while it holds the lock without leading. May make a renewal due.
         self.retire_lease(now); // Only with a deputy.
     }
 
     fn keep_lease_and_keys(&mut self, now: ClockReading) {
         self.advance_lease(now);
         self.advance_registration(now);
-        self.advance_deleted_lock(now); // Only after somebody has deleted a key.
-        self.advance_move(now); // Only after an election inside etcd, or with a deputy.
+        self.advance_deleted_lock(now); // Only after somebody has deleted or overwritten a key.
+        self.advance_move(now); // Only after an election inside etcd or a restart, or with a deputy.
     }
 
     fn update_candidate_key(&mut self, now: ClockReading) {

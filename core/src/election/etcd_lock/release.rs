@@ -116,8 +116,8 @@ impl EtcdLock {
         }
     }
 
-    /// Deletes the lock key if it still has this `create_revision` and this lease. With a deputy, the same write
-    /// deletes the candidate key, whose long lease could keep a restarted process out of the line for minutes.
+    /// Deletes the lock key if it still has this `create_revision` and this lease. On the long lease that goes with a
+    /// deputy, the candidate key is deleted too, or it could keep a restarted process out of the line for minutes.
     pub(super) fn delete_lock(&mut self, now: ClockReading, create_revision: Revision, lease: LeaseId) {
         let leaves_line = self.standby_lease_use() == LeaseUse::Standby && self.lease_use() != Some(LeaseUse::Standby);
         self.request(now, Call::DeleteLock { create_revision, lease, leaves_line });

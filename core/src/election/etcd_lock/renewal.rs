@@ -11,8 +11,8 @@
 //! * Both responses come from this candidate's store, which was not reset (`accept_header`).
 //! * No later process of this candidate has taken over the lease (`is_superseded`).
 //!
-//! The functions follow one renewal in order, from `advance_lease` to `extend_deadline`. Failures come last, and
-//! `on_stream_ended` handles the end of the keep-alive stream.
+//! A claim can stand in for that read (`confirm_by_claim`). The functions below follow one renewal in order, from
+//! `advance_lease` to `extend_deadline`. `on_stream_ended` and the other failures come last.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use super::lease::{
 use super::requests::timeout_error;
 use crate::election::contract::LockStatus;
 use crate::election::effect::Effect;
-use crate::election::etcd::{Body, Call, CallError, CandidateKey, EtcdEffect, Header, LockKey, Operation, Response};
+use crate::election::etcd::{Body, Call, CallError, CallResult, CandidateKey, EtcdEffect, Header, LockKey, Operation};
 use crate::election::notice::{Notice, RenewalFailure};
 use crate::election::reason::Reason;
 use crate::ids::{EndpointId, OpId, StreamId};
@@ -159,7 +159,7 @@ impl EtcdLock {
         self.held_lease().is_some_and(|lease| lease.renewals.is_awaiting_confirm(op))
     }
 
-    pub(super) fn on_confirm_response(&mut self, now: ClockReading, op: OpId, result: Result<Response, CallError>) {
+    pub(super) fn on_confirm_response(&mut self, now: ClockReading, op: OpId, result: CallResult) {
         let Some(lease) = self.held_lease_mut() else { return };
         if result.is_err() && lease.renewals.is_confirm_overdue(op) {
             // This confirm was reported as failed when it timed out.
@@ -257,7 +257,7 @@ impl EtcdLock {
             && self.may_lead_without_claim()
             && let Some(token) = self.token_to_lead_with()
         {
-            // With a deputy, every term begins here, because a standby's lease is too short to lead with.
+            // A claim with a standby's short lease (`deputy/standby_lease.rs`) always begins its term here.
             let reason = if self.standby_lease_use() == LeaseUse::Standby { Reason::Claimed } else { Reason::Adopted };
             self.start_term(now, token, reason);
         }
@@ -289,7 +289,7 @@ impl EtcdLock {
     fn schedule_next_renewal(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
         let interval = self.renewal_interval();
         let next = attempt.sent.boot.after(interval);
-        // Attempts from about the same time as this one would hardly extend the deadline, so they are given up.
+        // A hedge would hardly extend the deadline, and is given up. A later attempt is the next renewal's head start.
         let useful_from = attempt.sent.boot.after(interval.min(self.attempt_timeout()));
         let Some(lease) = self.held_lease_mut() else { return };
         let superfluous = lease.renewals.on_success(attempt.stream, next.max(now.boot), useful_from);
@@ -350,9 +350,9 @@ impl EtcdLock {
         }
     }
 
-    /// Brings the leadership deadline forward to the end of `--reconnect-window`, because a leader that has lost its
-    /// stream may be cut off from etcd. A renewal within the window undoes this. Otherwise `/leader` responds with 503
-    /// from then on, and the leader is in jeopardy.
+    /// A leader that has lost its stream may be cut off from etcd. So its leadership also ends with
+    /// `--reconnect-window`, unless a renewal succeeds by then or a deputy's promise shows that it is not cut off.
+    /// After that end, `/leader` responds with 503, and the leader is in jeopardy.
     fn open_reconnect_window(&mut self, now: ClockReading) {
         let window = self.settings.timings.reconnect_window();
         let (is_leading, has_deputy) =

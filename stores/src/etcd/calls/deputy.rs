@@ -3,7 +3,7 @@
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp};
 
 use super::txn::{created_at, gone, has_lease, lock_and_candidate};
-use crate::election::etcd::{Body, CallError, CallErrorKind, CandidateRecord, Response, WatchTarget};
+use crate::election::etcd::{Body, CallErrorKind, CallResult, CandidateRecord, Response, WatchTarget};
 use crate::etcd::endpoint::Endpoint;
 use crate::etcd::error::from_client_error;
 use crate::etcd::held::HeldOps;
@@ -25,7 +25,7 @@ pub(super) async fn appoint(
     lease: LeaseId,
     versions: [Revision; 2],
     record: &CandidateRecord,
-) -> Result<Response, CallError> {
+) -> CallResult {
     let own = keys.my_candidate(None);
     let put = TxnOp::put(own.as_str(), candidate_record_json(record), Some(PutOptions::new().with_lease(lease.0)));
     let txn = |write| {
@@ -51,7 +51,7 @@ pub(super) async fn release_for(
     leader: &Identity,
     lease: LeaseId,
     versions: [Revision; 2],
-) -> Result<Response, CallError> {
+) -> CallResult {
     let leader = keys.watch_key(&WatchTarget::Candidate(leader.clone()));
     let txn = |held: Option<HeldOps<'_>>| {
         let mut deletes = vec![TxnOp::delete(keys.lock(), None), TxnOp::delete(leader.as_str(), None)];

@@ -4,17 +4,12 @@ use std::time::Duration;
 
 use etcd_client::{Client, GetOptions, LeaseGrantOptions};
 
-use crate::election::etcd::{Body, CallError, CallErrorKind, Header, Response};
+use crate::election::etcd::{Body, CallError, CallErrorKind, CallResult, Header, Response};
 use crate::etcd::error::{call_error, from_client_error, is_lease_exists};
 use crate::etcd::keys::{ElectionKeys, header};
 use crate::ids::LeaseId;
 
-pub(super) async fn grant(
-    mut client: Client,
-    keys: &ElectionKeys,
-    lease: LeaseId,
-    ttl: Duration,
-) -> Result<Response, CallError> {
+pub(super) async fn grant(mut client: Client, keys: &ElectionKeys, lease: LeaseId, ttl: Duration) -> CallResult {
     let seconds = i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX);
     match client.lease_grant(seconds, Some(LeaseGrantOptions::new().with_id(lease.0))).await {
         Ok(granted) => granted_answer(header(granted.header())?, granted.ttl()),
@@ -27,7 +22,7 @@ pub(super) async fn grant(
 }
 
 /// If the lease has expired in the meantime, `seconds` is not positive.
-fn granted_answer(header: Header, seconds: i64) -> Result<Response, CallError> {
+fn granted_answer(header: Header, seconds: i64) -> CallResult {
     match u64::try_from(seconds) {
         Ok(seconds) if seconds > 0 => {
             Ok(Response { header, body: Body::Granted { ttl: Duration::from_secs(seconds) } })
@@ -44,7 +39,7 @@ async fn linearizable_header(client: &mut Client, keys: &ElectionKeys) -> Result
     header(read.header())
 }
 
-pub(super) async fn revoke(mut client: Client, keys: &ElectionKeys, lease: LeaseId) -> Result<Response, CallError> {
+pub(super) async fn revoke(mut client: Client, keys: &ElectionKeys, lease: LeaseId) -> CallResult {
     let header = match client.lease_revoke(lease.0).await {
         Ok(response) => header(response.header())?,
         Err(error) => {

@@ -3,7 +3,7 @@
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp, TxnResponse};
 
 use super::txn::{has_lease, reads};
-use crate::election::etcd::{Body, CallError, CandidateRecord, Response};
+use crate::election::etcd::{Body, CallError, CallResult, CandidateRecord, Response};
 use crate::etcd::error::{from_client_error, missing_in_response};
 use crate::etcd::keys::{ElectionKeys, header};
 use crate::ids::{LeaseId, Revision};
@@ -14,7 +14,7 @@ pub(super) async fn register(
     queued: Option<LeaseId>,
     lease: LeaseId,
     record: &CandidateRecord,
-) -> Result<Response, CallError> {
+) -> CallResult {
     let key = keys.my_candidate(queued.or(Some(lease)));
     let is_absent = vec![Compare::create_revision(key.as_str(), CompareOp::Equal, 0)];
     let response = put_candidate(client, keys, &key, lease, record, is_absent).await?;
@@ -29,7 +29,7 @@ pub(super) async fn amend(
     lease: LeaseId,
     replaces: Revision,
     record: &CandidateRecord,
-) -> Result<Response, CallError> {
+) -> CallResult {
     let is_unchanged = vec![Compare::mod_revision(key, CompareOp::Equal, replaces.0), has_lease(key, lease)];
     let response = put_candidate(client, keys, key, lease, record, is_unchanged).await?;
     let candidate = existing(&response).ok().map(|kv| keys.candidate_key(&kv));

@@ -24,19 +24,15 @@ use super::held::HeldOps;
 use super::keys::ElectionKeys;
 use super::probe::probe;
 use super::session::Session;
-use crate::election::etcd::{Call, CallError, Request, Response, WatchTarget};
+use crate::election::etcd::{Call, CallResult, Request, WatchTarget};
 
-pub(super) async fn execute(
-    endpoint: &Endpoint,
-    keys: &ElectionKeys,
-    request: &Request,
-) -> Result<Response, CallError> {
+pub(super) async fn execute(endpoint: &Endpoint, keys: &ElectionKeys, request: &Request) -> CallResult {
     // Boxed, because the largest call makes this future 18 KiB, which is too much for the stack.
     let send = |session| Box::pin(dispatch(session, keys, request));
     endpoint.call_within(request.timeout, response_limit(request.timeout), send).await
 }
 
-async fn dispatch(session: Session, keys: &ElectionKeys, request: &Request) -> Result<Response, CallError> {
+async fn dispatch(session: Session, keys: &ElectionKeys, request: &Request) -> CallResult {
     if request.call == Call::Probe {
         return probe(&session).await;
     }

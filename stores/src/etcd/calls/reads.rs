@@ -4,7 +4,7 @@ use etcd_client::{Client, Compare, GetOptions, SortOrder, SortTarget, Txn, TxnOp
 
 use super::txn::{created_at, lock_and_candidate};
 use crate::election::etcd::{
-    Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, CallError, FRONT_SIZE, Place, Response, WatchTarget,
+    Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, CallResult, FRONT_SIZE, Place, Response, WatchTarget,
 };
 use crate::etcd::error::{from_client_error, missing_in_response};
 use crate::etcd::held::HeldOps;
@@ -32,11 +32,7 @@ fn observation_reads(keys: &ElectionKeys, place: Option<&Place>) -> Vec<TxnOp> {
     reads
 }
 
-pub(in crate::etcd) async fn observe(
-    mut client: Client,
-    keys: &ElectionKeys,
-    place: Option<&Place>,
-) -> Result<Response, CallError> {
+pub(in crate::etcd) async fn observe(mut client: Client, keys: &ElectionKeys, place: Option<&Place>) -> CallResult {
     let asked = observation_reads(keys, place);
     let unless = place.iter().flat_map(|place| &place.unless);
     let unless: Vec<Compare> =
@@ -74,11 +70,7 @@ pub(in crate::etcd) async fn observe(
     })
 }
 
-pub(super) async fn read_successor(
-    mut client: Client,
-    keys: &ElectionKeys,
-    token: Revision,
-) -> Result<Response, CallError> {
+pub(super) async fn read_successor(mut client: Client, keys: &ElectionKeys, token: Revision) -> CallResult {
     let read = client.get(keys.announcement(), None).await.map_err(|error| from_client_error(&error))?;
     let announced = read.kvs().first().and_then(parse_announcement).filter(|(lock, _)| lock.create_revision == token);
     Ok(Response {
@@ -87,11 +79,7 @@ pub(super) async fn read_successor(
     })
 }
 
-pub(super) async fn find(
-    mut client: Client,
-    keys: &ElectionKeys,
-    only: Option<Identity>,
-) -> Result<Response, CallError> {
+pub(super) async fn find(mut client: Client, keys: &ElectionKeys, only: Option<Identity>) -> CallResult {
     let (key, options) = match only {
         Some(identity) => (keys.watch_key(&WatchTarget::Candidate(identity)), None),
         None => (keys.candidates_prefix(), Some(oldest(CANDIDATES_FOUND_MAX))),
@@ -103,11 +91,7 @@ pub(super) async fn find(
 
 /// Reads both keys in one transaction, so that both have the same revision. A transaction that only reads is
 /// linearizable.
-pub(super) async fn confirm(
-    mut client: Client,
-    keys: &ElectionKeys,
-    queued: Option<LeaseId>,
-) -> Result<Response, CallError> {
+pub(super) async fn confirm(mut client: Client, keys: &ElectionKeys, queued: Option<LeaseId>) -> CallResult {
     let reads = vec![keys.read_lock(), TxnOp::get(keys.my_candidate(queued), None)];
     let txn = |blockers, _: Option<HeldOps<'_>>| Txn::new().and_then([reads.clone(), blockers].concat());
     let (response, blockers) = keys.held.read_with(&mut client, &keys.blockers, txn).await?;

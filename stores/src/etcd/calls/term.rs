@@ -7,7 +7,7 @@ use std::time::Duration;
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp};
 
 use super::txn::{created_at, gone, has_lease, linearizable, lock_and_candidate, reads};
-use crate::election::etcd::{Body, CallError, CandidateRecord, ClaimGuard, LockKey, MovedKeys, Response};
+use crate::election::etcd::{Body, CallResult, CandidateRecord, ClaimGuard, LockKey, MovedKeys, Response};
 use crate::etcd::error::{from_client_error, missing_in_response};
 use crate::etcd::held::HeldOps;
 use crate::etcd::keys::{ElectionKeys, announcement_json, candidate_record_json, header};
@@ -20,7 +20,7 @@ pub(super) async fn claim(
     lease: LeaseId,
     record: &CandidateRecord,
     guard: Option<ClaimGuard>,
-) -> Result<Response, CallError> {
+) -> CallResult {
     let attached = || Some(PutOptions::new().with_lease(lease.0));
     let candidate = keys.my_candidate(None);
     let txn = |blockers: Vec<TxnOp>, held: Option<HeldOps<'_>>| {
@@ -58,7 +58,7 @@ pub(super) async fn hold(
     lease: LeaseId,
     token: Revision,
     ttl: Duration,
-) -> Result<Response, CallError> {
+) -> CallResult {
     let txn = |held: Option<HeldOps<'_>>| {
         // Leave another program's `held` key alone. A transaction without the put writes nothing to etcd's log.
         let held = held.filter(|_| !keys.held.is_foreign());
@@ -78,7 +78,7 @@ pub(super) async fn move_keys(
     [from, to]: [LeaseId; 2],
     ttl: Duration,
     moved: MovedKeys,
-) -> Result<Response, CallError> {
+) -> CallResult {
     let attached = || PutOptions::new().with_lease(to.0);
     let candidate = keys.my_candidate(queued);
     let versions = [(keys.lock(), moved.lock.map(|(_, version)| version)), (candidate.as_str(), moved.candidate)];
@@ -107,7 +107,7 @@ pub(super) async fn resume(
     lease: LeaseId,
     token: Revision,
     record: &CandidateRecord,
-) -> Result<Response, CallError> {
+) -> CallResult {
     let candidate = keys.my_candidate(None);
     let attached = Some(PutOptions::new().with_lease(lease.0));
     let reads = [TxnOp::get(keys.lock(), None), TxnOp::get(candidate.as_str(), None)];
@@ -135,7 +135,7 @@ pub(super) async fn announce(
     lease: LeaseId,
     [token, version]: [Revision; 2],
     successor: Option<&Identity>,
-) -> Result<Response, CallError> {
+) -> CallResult {
     let attached = || Some(PutOptions::new().with_lease(lease.0));
     let mut puts = vec![TxnOp::put(
         keys.announcement(),
@@ -162,7 +162,7 @@ pub(super) async fn delete_lock(
     token: Revision,
     lease: LeaseId,
     leaves_line: bool,
-) -> Result<Response, CallError> {
+) -> CallResult {
     let key = keys.lock_held_by(queued.unwrap_or(lease));
     let txn = |held: Option<HeldOps<'_>>| {
         let own_held = |created_at| Vec::from_iter(held.map(|held| held.if_of(created_at, Some(lease), held.delete())));
@@ -177,7 +177,7 @@ pub(super) async fn delete_lock(
 }
 
 /// Writes the blocker that says that the terms of `epoch` could repeat, because the store was restored or wiped.
-pub(super) async fn mark_reset(mut client: Client, keys: &ElectionKeys, epoch: Epoch) -> Result<Response, CallError> {
+pub(super) async fn mark_reset(mut client: Client, keys: &ElectionKeys, epoch: Epoch) -> CallResult {
     let txn = Txn::new().and_then([keys.blockers.put_reset_mark(epoch)]);
     let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
     Ok(Response { header: header(response.header())?, body: Body::Marked })

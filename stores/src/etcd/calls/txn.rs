@@ -2,7 +2,7 @@
 
 use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse, TxnResponse};
 
-use crate::election::etcd::{Body, CallError, Response};
+use crate::election::etcd::{Body, CallError, CallResult, Response};
 use crate::etcd::error::missing_in_response;
 use crate::etcd::keys::{ElectionKeys, header};
 use crate::ids::{LeaseId, Revision};
@@ -39,6 +39,6 @@ pub(super) fn lock_and_candidate(response: &TxnResponse) -> Result<[Option<etcd_
 
 /// The answer to a delete under conditions. If one does not hold, the key in question does not exist any more, which is
 /// a success too.
-pub(super) fn gone(response: &TxnResponse) -> Result<Response, CallError> {
+pub(super) fn gone(response: &TxnResponse) -> CallResult {
     Ok(Response { header: header(response.header())?, body: Body::Gone })
 }

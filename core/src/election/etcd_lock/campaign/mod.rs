@@ -137,8 +137,8 @@ impl EtcdLock {
         self.renew_by(now.boot);
     }
 
-    /// A claim is linearizable and shows the lock key, so it confirms the last keep-alive whose response arrived before
-    /// it was sent. That saves the new leader a renewal before it may lead.
+    /// A claim is linearizable and shows the lock key. So it confirms the last keep-alive whose response arrived before
+    /// it was sent, if both have the raft term of the lease's grant. That saves the new leader a renewal.
     pub(super) fn confirm_by_claim(&mut self, claim: &SentRequest, header: Header) {
         let keep_alive = self.held_lease().and_then(|lease| lease.keep_alives.last_received_by(claim.at.boot));
         let keep_alive = keep_alive.filter(|it| it.has_raft_term(header.raft_term) && self.may_extend_deadline(*it));
@@ -171,7 +171,7 @@ impl EtcdLock {
     }
 
     /// The fencing token of the lock key, if that key is this candidate's and nothing forbids leading with it. A key
-    /// with a delete in flight does not count, because etcd may apply the delete at any time. After a resignation, a
+    /// with a delete in flight does not count, because etcd may apply the delete at any time. During a cool-down, a
     /// claim must also be in flight, which shows that no other candidate wants the lock.
     pub(super) fn token_to_lead_with(&self) -> Option<Revision> {
         let lease = self.held_lease()?;

@@ -6,7 +6,7 @@
 //! endpoint of another store with the same cluster id. So the mark needs a second read, which contradicts what the same
 //! endpoint has shown before, and it is sent to that endpoint only.
 
-use crate::election::etcd::{Blockers, Call, CallError, EtcdEvent, Header, Operation, Response};
+use crate::election::etcd::{Blockers, Call, CallResult, EtcdEvent, Header, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::etcd_lock::requests::{DirectPurpose, SentRequest, failure};
 use crate::election::notice::Notice;
@@ -35,7 +35,7 @@ impl EtcdLock {
         }
     }
 
-    pub fn on_reset_mark_written(&mut self, sent: &SentRequest, result: Result<Response, CallError>) {
+    pub fn on_reset_mark_written(&mut self, sent: &SentRequest, result: CallResult) {
         if let Err(error) = result {
             self.report(failure(sent.endpoint, Operation::MarkReset, error));
         }

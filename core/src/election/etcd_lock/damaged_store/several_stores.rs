@@ -8,9 +8,7 @@
 use super::blockers::KnownBlocker;
 use crate::election::contract::LockUpdate;
 use crate::election::effect::Effect;
-use crate::election::etcd::{
-    Body, Call, CallError, CandidateKey, EtcdEffect, EtcdEvent, Header, LockKey, Operation, Response,
-};
+use crate::election::etcd::{Body, Call, CallResult, CandidateKey, EtcdEffect, EtcdEvent, Header, LockKey, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::etcd_lock::requests::{Agreement, DirectPurpose, NoConfirmingEndpoint, SentRequest};
 use crate::election::notice::Notice;
@@ -102,7 +100,7 @@ impl EtcdLock {
         }
     }
 
-    pub fn on_store_checked(&mut self, now: ClockReading, sent: &SentRequest, result: Result<Response, CallError>) {
+    pub fn on_store_checked(&mut self, now: ClockReading, sent: &SentRequest, result: CallResult) {
         let endpoint = sent.endpoint;
         let response = match result {
             Ok(response) => response,

@@ -101,8 +101,8 @@ impl EtcdLock {
         }
     }
 
-    /// Whether this candidate leads, or would lead after a confirmed renewal. A leader that steps down needs no move,
-    /// because it does not extend its deadline any more.
+    /// Whether this candidate leads, drains, or would lead after a confirmed renewal. After its drain, a leader that
+    /// steps down needs no move, because it does not extend its deadline any more.
     fn leads_with_lock(&self) -> bool {
         self.must_confirm() && self.holds_lock()
     }
@@ -139,7 +139,7 @@ impl EtcdLock {
         }
     }
 
-    /// `lock` and `candidate` are the keys as the move's transaction has left them.
+    /// `lock` and `candidate` are the keys as the move's transaction, or a retry of it, has left them.
     pub fn on_move_response(
         &mut self,
         now: ClockReading,

@@ -1,12 +1,12 @@
 //! Tells the back of a long line who leads.
 //!
-//! Only the front of the line, the first [`FRONT_SIZE`](crate::election::etcd::FRONT_SIZE) candidates, watches the lock
-//! key. If etcd notified a thousand candidates that the lock is free, and then who holds it, this would take time just
-//! when the next leader waits for etcd's response. So all others watch the *announcement*, a key that the new leader
-//! writes shortly after the failover.
+//! The *front* of the line, its first `FRONT_SIZE` candidates, watches the lock key. If etcd notified a thousand
+//! candidates that the lock is free, and then who holds it, this would take time just when the next leader waits for
+//! etcd's response. So the back watches the *announcement*, a key that the new leader writes shortly after the
+//! failover.
 //!
-//! This delay costs no claim. Before a candidate at the back may claim, its watch or its next read must show that the
-//! candidate directly ahead of it was deleted or leads. By then it is at the front.
+//! This delay costs no claim. Before a candidate at the back may claim, its watch or its read in each TTL must show
+//! that the candidate directly ahead of it was deleted or leads. By then it is at the front.
 
 use std::time::Duration;
 

@@ -120,7 +120,7 @@ impl EtcdLock {
     /// Leaves the line. The next registration is at its end.
     pub(super) fn leave_line(&mut self) {
         if self.is_queue() && self.holds_lock() && !self.link.is_starting() {
-            // In a queue the candidate key is the lock, so only a release may delete it. A candidate that is still
+            // In a queue the candidate key is the lock, so only `delete_lock` may delete it. A candidate that is still
             // starting has never led with its key.
             return;
         }

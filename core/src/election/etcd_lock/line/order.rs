@@ -25,7 +25,7 @@ pub struct Rank<'a, R: ?Sized> {
     pub revision: Option<&'a R>,
     /// Whether the candidate reports a worker, an application process that is ready to do the leader's work.
     pub has_worker: bool,
-    /// The candidate's `--priority`.
+    /// The priority that counts for this candidate, which can be lower than its `--priority`.
     pub priority: Priority,
 }
 

@@ -33,8 +33,8 @@ impl EtcdLock {
         }
     }
 
-    /// The key whose watch tells this candidate who leads. Only a standby at the back of the line uses the
-    /// announcement, and not even that one if it is the heir or the named successor.
+    /// The key whose watch tells this candidate who leads. Only a standby that knows that it is at the back of the line
+    /// uses the announcement, and not even that standby if it is the heir or the named successor.
     fn lock_watch_target(&self) -> WatchTarget {
         let is_next = self.line.is_heir() || self.switchover.successor().is(&self.settings.identity);
         let is_at_back = self.place().is_some() && !self.is_at_front();

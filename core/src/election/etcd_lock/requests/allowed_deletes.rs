@@ -54,8 +54,8 @@ impl AllowedDeletes {
 }
 
 impl EtcdLock {
-    /// Whether clients or work may still act on a term of this candidate, so that deletes and revokes must wait.
-    /// Callers check this first, because a waiting revoke ends the renewals, and a waiting delete forbids leading.
+    /// Whether clients or work may still act on a term of this candidate, so that deletes and revokes must wait. Most
+    /// callers check this first, because a waiting revoke ends the renewals, and a waiting delete forbids leading.
     pub fn must_keep_keys(&self) -> bool {
         self.link.is_relied_on() && (!Protection::HeldDeletedAtOnce.is_off() || self.holds_lock())
     }

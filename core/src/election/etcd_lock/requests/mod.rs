@@ -1,6 +1,6 @@
 //! Sends requests to etcd, and passes each response to the code that waits for it (`responses.rs`).
 //!
-//! Most calls go through `request`, which repeats them until they succeed (`pending.rs`). A call about one particular
+//! Most calls go through `request`, which repeats them until etcd responds (`pending.rs`). A call about one particular
 //! endpoint goes through `send_once` (`direct.rs`). Keep-alives and confirms have their own retries in `renewal.rs`.
 
 mod allowed_deletes;

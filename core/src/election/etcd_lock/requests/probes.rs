@@ -6,7 +6,7 @@ use super::direct::DirectPurpose;
 use super::pending::SentRequest;
 use super::{failure, timeout_error};
 use crate::election::effect::Effect;
-use crate::election::etcd::{Body, Call, CallError, EtcdEffect, Header, Operation, Response};
+use crate::election::etcd::{Body, Call, CallError, CallResult, EtcdEffect, Header, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::notice::Notice;
 use crate::ids::EndpointId;
@@ -34,7 +34,7 @@ impl EtcdLock {
         }
     }
 
-    pub(super) fn on_probed(&mut self, now: ClockReading, sent: &SentRequest, result: Result<Response, CallError>) {
+    pub(super) fn on_probed(&mut self, now: ClockReading, sent: &SentRequest, result: CallResult) {
         let endpoint = sent.endpoint;
         let response = match result {
             Ok(response) => response,
@@ -75,7 +75,7 @@ impl EtcdLock {
     /// connection, because the open one may reach the other store for ever.
     fn may_readmit(&mut self, now: ClockReading, endpoint: EndpointId, header: Header) -> bool {
         self.endpoints.end_silence(endpoint);
-        // A candidate that has left a queue will register again while its own store responds, and can compare then.
+        // In a queue, a candidate with several stores has no key now, but will register again. That key decides then.
         let compares_later =
             self.has_found_several_stores() && self.endpoints.confirming_endpoint(now.boot, self.lease_ttl()).is_ok();
         if !self.can_compare_stores() && !compares_later && self.endpoints.is_pinned_cluster(header.cluster) {

@@ -3,14 +3,14 @@
 use super::direct::DirectPurpose;
 use super::pending::SentRequest;
 use super::{failure, timeout_error};
-use crate::election::etcd::{Body, Call, CallError, CallErrorKind, Header, Operation, Response};
+use crate::election::etcd::{Body, Call, CallError, CallErrorKind, CallResult, Header, Operation, Response};
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::notice::{ClaimResult, Notice};
 use crate::ids::{EndpointId, LeaseId, OpId, Revision};
 use crate::time::ClockReading;
 
 impl EtcdLock {
-    pub fn on_response(&mut self, now: ClockReading, id: OpId, result: Result<Response, CallError>) {
+    pub fn on_response(&mut self, now: ClockReading, id: OpId, result: CallResult) {
         let error_kind = result.as_ref().err().map(|error| error.kind);
         if let Some((purpose, sent)) = self.direct.finish(id, error_kind == Some(CallErrorKind::Timeout)) {
             return self.on_direct_response(now, purpose, &sent, result);
@@ -32,7 +32,7 @@ impl EtcdLock {
         now: ClockReading,
         purpose: DirectPurpose,
         sent: &SentRequest,
-        result: Result<Response, CallError>,
+        result: CallResult,
     ) {
         match purpose {
             DirectPurpose::Probe => self.on_probed(now, sent, result),
@@ -44,8 +44,7 @@ impl EtcdLock {
     fn on_request_succeeded(&mut self, now: ClockReading, id: OpId, response: Response) {
         let Some((call, sent)) = self.pending.finish(id) else { return };
         self.reachability.denied.take_if(|denied| *denied == call.operation());
-        let is_linearizable = !matches!(call, Call::Probe | Call::Grant { .. } | Call::Revoke { .. });
-        let min_revision = is_linearizable.then_some(sent.min_revision);
+        let min_revision = is_linearizable(&call).then_some(sent.min_revision);
         if !self.accept_header(now, sent.endpoint, response.header, min_revision) {
             if !self.has_seen_reset() {
                 self.request(now, call);
@@ -55,7 +54,7 @@ impl EtcdLock {
         self.reachability.note_round_trip(sent.at.boot);
         self.response_time.note(now.boot.since(sent.at.boot));
         let (header, at) = (response.header, response.header.revision);
-        if is_linearizable {
+        if min_revision.is_some() {
             self.note_raft_term(now, sent.at.boot, header.raft_term);
         }
         match (call, response.body) {
@@ -133,7 +132,7 @@ impl EtcdLock {
         self.on_lease_missing(lease);
     }
 
-    /// Reports a failed request, and counts it against its endpoint and against etcd's reachability.
+    /// Reports a failure of a call that is repeated until it works. Such failures show whether etcd is reachable.
     pub fn note_failure(&mut self, now: ClockReading, endpoint: EndpointId, operation: Operation, error: CallError) {
         // An etcd that is out of space is still reachable: reads and renewals work.
         if error.kind != CallErrorKind::NoSpace {
@@ -192,5 +191,31 @@ impl EtcdLock {
         }
         self.reachability.note_response(now.boot);
         min_revision.is_none_or(|min| header.revision >= min || self.on_store_reset(now, min, header.revision))
+    }
+}
+
+const fn is_linearizable(call: &Call) -> bool {
+    match call {
+        Call::Observe { .. }
+        | Call::Register { .. }
+        | Call::Amend { .. }
+        | Call::Invite { .. }
+        | Call::Unregister { .. }
+        | Call::Claim { .. }
+        | Call::Move { .. }
+        | Call::Hold { .. }
+        | Call::Resume { .. }
+        | Call::Announce { .. }
+        | Call::NameSuccessor { .. }
+        | Call::ReadSuccessor { .. }
+        | Call::Find { .. }
+        | Call::Appoint { .. }
+        | Call::ReadLeader(_)
+        | Call::ReleaseFor { .. }
+        | Call::MarkReset { .. }
+        | Call::Confirm
+        | Call::DeleteHeld(_)
+        | Call::DeleteLock { .. } => true,
+        Call::Probe | Call::Grant { .. } | Call::Revoke { .. } => false,
     }
 }

@@ -194,7 +194,7 @@ mod tests {
         Instant::from_nanos(seconds * 1_000_000_000)
     }
 
-    /// All endpoints response, and the candidate has registered through the first one.
+    /// All endpoints respond, and the candidate has registered through the first one.
     fn registered(count: usize) -> EndpointPool {
         let mut endpoints = EndpointPool::new(at(0), count, &mut Random::from_seed(1));
         for id in endpoints.ids() {
