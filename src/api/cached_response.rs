@@ -20,11 +20,11 @@ use crate::timestamps::millis;
 
 /// The text before the value of `valid_for_ms`, which is filled in for each request. No name in the body can contain
 /// this text, because JSON escapes quotes.
-const BEFORE_VALIDITY: &[u8] = b"\"valid_for_ms\":";
+const VALID_FOR_FIELD: &[u8] = b"\"valid_for_ms\":";
 /// The end of each body. The [`OwnerFields`] are inserted before this text.
-const END: &[u8] = b"}\n";
+const BODY_END: &[u8] = b"}\n";
 /// Room for the value of `valid_for_ms` and for the [`OwnerFields`] with a UUID. For a longer id the buffer grows.
-const ADDED_BYTES: usize = 96;
+const VARIABLE_BYTES: usize = 96;
 
 /// The JSON fields that are added only if the request names an owner (`?owner=ID`).
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +42,7 @@ pub(super) struct CachedResponse {
     /// The version also changes when the leadership deadline passes, even if the view stays the same.
     version: ResponseVersion,
     pub(super) headers: HeaderMap,
-    /// The text before and after the value of `valid_for_ms`, without the [`END`].
+    /// The text before and after the value of `valid_for_ms`, without the [`BODY_END`].
     body: (Box<[u8]>, Box<[u8]>),
 }
 
@@ -55,8 +55,8 @@ impl CachedResponse {
     /// Serializes the response for `snapshot`. If `may_act` is false, the body says that this sidecar does not lead.
     pub(super) fn render(view: &Arc<View>, snapshot: &ViewSnapshot<'_>, may_act: bool) -> Self {
         let json = json_line(&LeaderBody::of(snapshot, may_act));
-        let name = json.windows(BEFORE_VALIDITY.len()).position(|it| it == BEFORE_VALIDITY);
-        let number = name.expect("every body says how long it holds") + BEFORE_VALIDITY.len();
+        let name = json.windows(VALID_FOR_FIELD.len()).position(|it| it == VALID_FOR_FIELD);
+        let number = name.expect("every body says how long it holds") + VALID_FOR_FIELD.len();
         let digits = json[number..].iter().take_while(|it| it.is_ascii_digit()).count();
         let (head, _no_body) = with_term_headers(Response::new(Body::empty()), snapshot).into_parts();
         let mut headers = head.headers;
@@ -66,14 +66,14 @@ impl CachedResponse {
             view: Arc::clone(view),
             version: snapshot.version(),
             headers,
-            body: (json[..number].into(), json[number + digits..json.len() - END.len()].into()),
+            body: (json[..number].into(), json[number + digits..json.len() - BODY_END.len()].into()),
         }
     }
 
     /// Completes the cached body with the values that differ for each request.
     pub(super) fn body(&self, valid_for: Duration, owner: Option<OwnerFields<'_>>) -> Body {
         let (before, after) = &self.body;
-        let mut body = Vec::with_capacity(before.len() + after.len() + ADDED_BYTES);
+        let mut body = Vec::with_capacity(before.len() + after.len() + VARIABLE_BYTES);
         append(&mut body, before, millis(valid_for));
         body.extend_from_slice(after);
         if let Some(OwnerFields { owner, waited, stopping_for }) = owner {
@@ -84,7 +84,7 @@ impl CachedResponse {
                 append(&mut body, b",\"stopping_for_ms\":", millis(time));
             }
         }
-        body.extend_from_slice(END);
+        body.extend_from_slice(BODY_END);
         Body::from(body)
     }
 }

@@ -138,14 +138,14 @@ fn ago(now: ClockReading, by: Duration) -> WallTime {
 
 /// The body of `/`.
 #[derive(Debug, Serialize)]
-pub(super) struct NameBody<'a> {
+pub(super) struct LeaderNameBody<'a> {
     name: &'a str,
     /// Only with `--compat nais`.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_update: Option<String>,
 }
 
-impl<'a> NameBody<'a> {
+impl<'a> LeaderNameBody<'a> {
     pub(super) fn of(snapshot: &ViewSnapshot<'a>) -> Self {
         let last_update = (snapshot.info.compat == Some(Compat::Nais)).then(|| seconds(snapshot.since()));
         Self { name: snapshot.leader().map_or("", |leader| leader.identity.as_str()), last_update }

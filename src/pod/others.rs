@@ -16,7 +16,7 @@ use crate::protections::Protection;
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 
 /// The most pods that `OtherPods::unlabelled` remembers. Only a program that keeps creating pods reaches this limit.
-const UNLABELLED_MAX: usize = 256;
+const UNLABELLED_PODS_MAX: usize = 256;
 
 pub(super) struct OtherPods {
     reports: ReportSender,
@@ -29,7 +29,7 @@ pub(super) struct OtherPods {
     predecessor: Option<Identity>,
     /// The pods that may still need a patch: the previous leader's pod, and the pods that were seen with the leader's
     /// label. Their number is bounded by the size of a list, plus the pods that the watch adds.
-    suspects: BTreeMap<String, Suspect>,
+    suspects: BTreeMap<String, SuspectPod>,
     /// Pods that carry the leader's label but have seen a higher term, so that this leader must not change them.
     contested: BTreeSet<String>,
     /// Whether the previous leader's pod has been tried ahead of the other pods, which happens once in each term.
@@ -40,7 +40,7 @@ pub(super) struct OtherPods {
     unlabelled: BTreeSet<String>,
 }
 
-struct Suspect {
+struct SuspectPod {
     pod: PodMetadata,
     /// Pods with fewer tries are patched first, so that a pod that cannot be changed does not hold up the others.
     tries: u32,
@@ -99,19 +99,19 @@ impl OtherPods {
         // The previous leader's pod comes first, because slow calls may leave no time for the others. It comes first
         // only once, because it may be a pod that cannot be changed.
         if !std::mem::replace(&mut self.is_predecessor_tried, true) {
-            self.find_predecessor(pods).await.and(self.handle_suspects(pods, term).await).ok();
+            self.find_predecessor(pods).await.and(self.unlabel_suspect_pods(pods, term).await).ok();
         }
         self.find_leaders(pods).await?;
         let seen = self.find_predecessor(pods).await;
         if seen.as_ref().is_err_and(ApiFault::is_unanswered) {
             return seen.map(|()| false);
         }
-        let again = self.handle_suspects(pods, term).await?;
+        let again = self.unlabel_suspect_pods(pods, term).await?;
         seen?;
         Ok(again)
     }
 
-    async fn handle_suspects(&mut self, pods: &mut Pods, term: Term) -> Result<bool, ApiFault> {
+    async fn unlabel_suspect_pods(&mut self, pods: &mut Pods, term: Term) -> Result<bool, ApiFault> {
         let mut again = false;
         let mut outcome = Ok(());
         let mut suspects: Vec<_> = self.suspects.values().map(|suspect| (suspect.tries, suspect.pod.clone())).collect();
@@ -168,7 +168,7 @@ impl OtherPods {
         let other = check_pod_name(&name).is_ok() && name != pods.own_name();
         let found = if other { pods.get(Selection::Others, &name).await? } else { None };
         match found {
-            Some(pod) => self.add_suspect(pod),
+            Some(pod) => self.add_suspect_pod(pod),
             None => self.mark_done(&name),
         }
         Ok(())
@@ -244,7 +244,7 @@ impl OtherPods {
         match change {
             Some(ObjectChange::Updated(pod)) if pod.name == own_name => false,
             Some(ObjectChange::Updated(pod)) => {
-                self.add_suspect(pod);
+                self.add_suspect_pod(pod);
                 true
             }
             Some(ObjectChange::Gone(pod)) => {
@@ -258,14 +258,15 @@ impl OtherPods {
         }
     }
 
-    fn add_suspect(&mut self, pod: PodMetadata) {
-        let suspect = self.suspects.entry(pod.name.clone()).or_insert_with(|| Suspect { pod: pod.clone(), tries: 0 });
+    fn add_suspect_pod(&mut self, pod: PodMetadata) {
+        let suspect =
+            self.suspects.entry(pod.name.clone()).or_insert_with(|| SuspectPod { pod: pod.clone(), tries: 0 });
         suspect.pod = pod;
     }
 
     /// Records that the pod has lost the leader's label, and returns whether that has happened before in this term.
     fn is_repeated_removal(&mut self, name: String) -> bool {
-        if self.unlabelled.len() >= UNLABELLED_MAX {
+        if self.unlabelled.len() >= UNLABELLED_PODS_MAX {
             self.unlabelled.clear();
         }
         !self.unlabelled.insert(name)

@@ -47,7 +47,7 @@ pub(super) struct DeputyDesiredState {
     /// The end of leadership according to the deputy's last promise. See [`LeaderDeadlines::promised`].
     pub(super) promised: Option<Until>,
     pub(super) naming: Naming,
-    pub(super) task: DeputyTask,
+    pub(super) task: StandbyLockTask,
     /// When the leader must send a read to find out whether it still reaches the store. The read is not needed if a
     /// request that was sent at or after this instant has had a response.
     pub(super) tests_store_at: Option<Instant>,
@@ -71,7 +71,7 @@ impl Naming {
 
 /// What the lock must do for a standby that is the leader's deputy or may become it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum DeputyTask {
+pub(super) enum StandbyLockTask {
     #[default]
     None,
     /// The connection to the leader ended at `from`. Read the leader's heartbeat port again, unless a watch shows it.

@@ -147,6 +147,6 @@ pub enum LockCheck {
     Pending,
     /// No pod is known that this candidate has to wait for.
     Passed,
-    /// The named pod could act as leader, so this candidate must not lead.
+    /// This candidate must not lead, because its lock would not keep the named pod from acting as leader too.
     Failed(PodConflict),
 }

@@ -147,10 +147,10 @@ impl Lock {
 
     /// Tells a record lock which standbys have a heartbeat connection to this leader, so that it can find dead ones. In
     /// etcd their leases show which standbys are alive.
-    pub(super) fn note_callers(&mut self, now: ClockReading, calls: impl Fn(&Identity) -> bool) {
+    pub(super) fn note_live_standbys(&mut self, now: ClockReading, calls: impl Fn(&Identity) -> bool) {
         match self {
             Self::Etcd(_) => {}
-            Self::Record(lock) => lock.note_callers(now, calls),
+            Self::Record(lock) => lock.note_live_standbys(now, calls),
         }
     }
 
@@ -180,7 +180,7 @@ impl Lock {
     }
 
     /// The faults of the store that another reason can hide in [`why_not_leading`](Self::why_not_leading).
-    pub(super) fn hidden_faults(&self) -> Vec<NotLeading> {
+    pub(super) fn store_faults(&self) -> Vec<NotLeading> {
         match self {
             Self::Etcd(lock) => lock.faults(),
             Self::Record(_) => Vec::new(),

@@ -23,8 +23,8 @@ const PORT_FAILURES_MIN: u32 = 4;
 const PORT_FAILURE_TIME_MIN: Duration = Duration::from_millis(1500);
 
 /// The shortest silence of a holder after which `bellwether force-release` releases a lock with this lease.
-pub(super) fn forced_silence_min(lease: Duration, has_peer: bool) -> Duration {
-    watch_time(default_keepalive_interval(lease, has_peer))
+pub(super) fn forced_silence_min(lease: Duration, has_heartbeat: bool) -> Duration {
+    watch_time(default_keepalive_interval(lease, has_heartbeat))
 }
 
 /// What a lock has found out about the end of a term.

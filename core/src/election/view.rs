@@ -219,7 +219,7 @@ pub enum PublicState {
     Jeopardy,
     /// The candidate steps down: `/leader` already responds with 503, but the lock may still be held.
     StandingDown,
-    /// The candidate has released everything, and its process ends.
+    /// The candidate has released its lock or left it to expire, and its process ends.
     Stopped,
 }
 

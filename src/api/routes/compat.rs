@@ -17,7 +17,7 @@ use crate::api::config::Compat;
 use crate::api::connection::{PendingExtension, record_validity};
 use crate::api::event_source::EventContent;
 use crate::api::shared::Shared;
-use crate::api::snapshot::{NameBody, ViewSnapshot};
+use crate::api::snapshot::{LeaderNameBody, ViewSnapshot};
 use crate::api::term_headers::with_term_headers;
 use crate::api::validity::AskedValidity;
 use crate::telemetry::metrics::RequestPath;
@@ -62,7 +62,8 @@ async fn sse(
     request: Request<Body>,
 ) -> Response<Body> {
     let (request, _no_body) = request.into_parts();
-    let write_event =
-        |snapshot: &ViewSnapshot<'_>| EventContent::json(None, &NameBody::of(snapshot), snapshot.leading_by_name());
+    let write_event = |snapshot: &ViewSnapshot<'_>| {
+        EventContent::json(None, &LeaderNameBody::of(snapshot), snapshot.leading_by_name())
+    };
     stream(&shared, &pending, &request, RequestPath::Other, BARE_HEARTBEAT, asked, Box::new(write_event)).await
 }

@@ -10,7 +10,7 @@ use axum::http::{Response, StatusCode};
 use crate::api::connection::{PendingExtension, record_validity};
 use crate::api::refusal::{Refusal, json};
 use crate::api::shared::Shared;
-use crate::api::snapshot::NameBody;
+use crate::api::snapshot::LeaderNameBody;
 use crate::api::status::{StatusBody, StoredStatusBody};
 use crate::api::term_headers::with_term_headers;
 use crate::api::validity::AskedValidity;
@@ -23,7 +23,7 @@ pub(super) async fn name(
     let view = shared.view();
     let snapshot = shared.snapshot(&view).limited_to(asked);
     record_validity(&pending, snapshot.leading_by_name());
-    with_term_headers(json(StatusCode::OK, &NameBody::of(&snapshot)), &snapshot)
+    with_term_headers(json(StatusCode::OK, &LeaderNameBody::of(&snapshot)), &snapshot)
 }
 
 pub(super) async fn status(

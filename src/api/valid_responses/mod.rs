@@ -60,13 +60,13 @@ struct ResponseState {
     in_flight: VecDeque<(u64, usize)>,
     /// When the last 200 response expires. `None` before the first 200.
     last_expiry: Option<Instant>,
-    hold_limit: HoldLimit,
+    hold_limit: ReleaseHoldLimit,
 }
 
 /// How long a release of the lock waits for [`ReleaseHold`]s to be dropped.
 #[derive(Clone, Copy, Debug)]
-enum HoldLimit {
-    /// The release waits for this long, counted from the next call of `all_expired`.
+enum ReleaseHoldLimit {
+    /// A release will wait this long at most for the `ReleaseHold`s, counted from the next call of `all_expired`.
     NotStarted(Duration),
     /// The wait has begun and ends at this instant, even if a stop after a resignation calls `all_expired` again.
     EndsAt(Instant),
@@ -76,7 +76,7 @@ impl ValidResponses {
     /// Starts with no valid responses. `clock` decides when a response has expired.
     #[must_use]
     pub fn new(clock: Clock) -> Arc<Self> {
-        let hold_limit = HoldLimit::NotStarted(Duration::ZERO);
+        let hold_limit = ReleaseHoldLimit::NotStarted(Duration::ZERO);
         let state = ResponseState { generation: 0, in_flight: VecDeque::new(), last_expiry: None, hold_limit };
         let (holds, acting) = (watch::Sender::new(()), watch::Sender::new(ActingOwner::Nobody));
         Arc::new(Self { clock, state: Mutex::new(state), guard_dropped: Notify::new(), holds, acting })
@@ -221,10 +221,10 @@ impl ResponseState {
     /// Starts the time limit for [`ReleaseHold`]s unless it is already running, and returns its end.
     fn start_hold_limit(&mut self, now: Instant) -> Instant {
         let end = match self.hold_limit {
-            HoldLimit::NotStarted(limit) => now.after(limit),
-            HoldLimit::EndsAt(end) => end,
+            ReleaseHoldLimit::NotStarted(limit) => now.after(limit),
+            ReleaseHoldLimit::EndsAt(end) => end,
         };
-        self.hold_limit = HoldLimit::EndsAt(end);
+        self.hold_limit = ReleaseHoldLimit::EndsAt(end);
         end
     }
 
@@ -263,7 +263,7 @@ impl ResponseGuard {
 
     /// Delays a release of the lock until the returned hold is dropped, but by `limit` at most.
     pub(super) fn hold(&self, limit: Duration) -> ReleaseHold {
-        self.responses.state().hold_limit = HoldLimit::NotStarted(limit);
+        self.responses.state().hold_limit = ReleaseHoldLimit::NotStarted(limit);
         ReleaseHold { _counted: self.responses.holds.subscribe() }
     }
 }

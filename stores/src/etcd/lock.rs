@@ -124,7 +124,7 @@ impl Etcd {
     /// Makes the call in a task of its own, which reports one `EtcdEvent::Responded`.
     pub fn request(&mut self, request: Request) {
         if self.requests_in_flight >= CONCURRENT_MAX {
-            self.ready.push_back(EtcdEvent::Responded { id: request.id, result: Err(too_many("requests")) });
+            self.ready.push_back(EtcdEvent::Responded { id: request.id, result: Err(limit_error("requests")) });
             return;
         }
         self.requests_in_flight += 1;
@@ -147,7 +147,7 @@ impl Etcd {
             Ok(()) | Err(TrySendError::Closed(_)) => {}
             Err(TrySendError::Full(_)) => {
                 self.close_stream(stream);
-                self.ready.push_back(EtcdEvent::StreamEnded { stream, error: too_many("keep-alives") });
+                self.ready.push_back(EtcdEvent::StreamEnded { stream, error: limit_error("keep-alives") });
             }
         }
     }
@@ -168,7 +168,7 @@ impl Etcd {
 
     fn open_stream(&mut self, stream: StreamId, endpoint: EndpointId) -> bool {
         if self.streams.len() >= CONCURRENT_MAX {
-            self.ready.push_back(EtcdEvent::StreamEnded { stream, error: too_many("keep-alive streams") });
+            self.ready.push_back(EtcdEvent::StreamEnded { stream, error: limit_error("keep-alive streams") });
             return false;
         }
         let (sends, to_send) = mpsc::channel(keep_alive::QUEUED_MAX);
@@ -194,7 +194,7 @@ impl Etcd {
     /// Watches one key, or all candidate keys, and reports the changes until the watch ends.
     pub fn watch(&mut self, watch: WatchId, endpoint: EndpointId, target: WatchTarget, from: Revision) {
         if self.watches.len() >= CONCURRENT_MAX {
-            self.ready.push_back(EtcdEvent::WatchEnded { watch, error: too_many("watches") });
+            self.ready.push_back(EtcdEvent::WatchEnded { watch, error: limit_error("watches") });
             return;
         }
         let (endpoint, keys) = (self.endpoint(endpoint), self.keys.clone());
@@ -320,7 +320,7 @@ fn task_ended(ended: Result<(), JoinError>) -> Result<(), EtcdError> {
     }
 }
 
-fn too_many(what: &str) -> CallError {
+fn limit_error(what: &str) -> CallError {
     call_error(CallErrorKind::Other, format!("more than {CONCURRENT_MAX} {what} at once"))
 }
 

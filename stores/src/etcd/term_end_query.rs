@@ -75,7 +75,7 @@ async fn deletion(
     // etcd's leader answers this, and may not have applied an expiry that another member has reported already.
     let time = lease_time(&mut client, lease).await?.filter(|time| !time.remaining.is_zero());
     let mut has_ended_since = false;
-    if time.is_some() && candidate.as_ref().is_some_and(|key| key.has_peer()) {
+    if time.is_some() && candidate.as_ref().is_some_and(|key| key.has_heartbeat()) {
         sleep(REVOKE_WAIT).await;
         has_ended_since = lease_time(&mut client, lease).await?.is_none();
     }

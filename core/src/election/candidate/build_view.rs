@@ -111,7 +111,7 @@ impl Candidate {
             return Ability::of(self.second_lock().into_iter().chain([NotLeading::NeverLeads]));
         }
         let others = [self.lock.obstacle(), self.leadership.why_ineligible(), Some(self.lock.why_not_leading(now))];
-        Ability::of([nearest].into_iter().chain(others.into_iter().flatten()).chain(self.lock.hidden_faults()))
+        Ability::of([nearest].into_iter().chain(others.into_iter().flatten()).chain(self.lock.store_faults()))
     }
 
     fn not_leading(&self, now: ClockReading) -> Option<NotLeading> {

@@ -230,7 +230,7 @@ impl Candidate {
         let Some(heartbeat) = &mut self.heartbeat else { return };
         let holder = self.lock.seen_holder();
         heartbeat.advance(now, standing, holder, self.lock.out());
-        self.lock.note_callers(now, |standby| heartbeat.is_called_by(standby));
+        self.lock.note_live_standbys(now, |standby| heartbeat.is_called_by(standby));
         self.sync_leadership_and_lock(now);
     }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::election::contract::{DeputyTask, SeenLeader};
+use crate::election::contract::{SeenLeader, StandbyLockTask};
 use crate::election::heartbeat::Ping;
 use crate::ids::{DeputyId, Revision};
 use crate::protections::Protection;
@@ -60,10 +60,10 @@ impl Pledge {
     }
 
     /// `read_by`: a deputy that stops also reads while its promise lasts.
-    pub(super) fn task(&self, read_by: Option<Instant>) -> DeputyTask {
+    pub(super) fn task(&self, read_by: Option<Instant>) -> StandbyLockTask {
         match self.stage {
-            Stage::Promised { until, .. } => DeputyTask::Check { from: read_by.map_or(until, |at| at.min(until)) },
-            Stage::GivenUp => DeputyTask::Release(self.id),
+            Stage::Promised { until, .. } => StandbyLockTask::Check { from: read_by.map_or(until, |at| at.min(until)) },
+            Stage::GivenUp => StandbyLockTask::Release(self.id),
         }
     }
 

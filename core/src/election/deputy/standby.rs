@@ -11,7 +11,7 @@ use super::delayed_stop::{DelayedStop, StopStage};
 use super::pledge::{Pledge, Verdict};
 use super::{Activity, Standing};
 use crate::backoff::Backoff;
-use crate::election::contract::{DeputyTask, SeenHolder, SeenLeader};
+use crate::election::contract::{SeenHolder, SeenLeader, StandbyLockTask};
 use crate::election::effect::Effect;
 use crate::election::heartbeat::{Fitness, HeartbeatEffect, NamedDeputy, Offer, Peer, Ping, StandbyMessage};
 use crate::election::notice::Notice;
@@ -302,8 +302,8 @@ impl StandbySide {
     }
 
     /// The lock wakes the candidate for the reads that this asks for.
-    pub(super) fn task(&self) -> DeputyTask {
-        let find = || self.called.as_ref()?.doubted_at.map(|from| DeputyTask::Find { from });
+    pub(super) fn task(&self) -> StandbyLockTask {
+        let find = || self.called.as_ref()?.doubted_at.map(|from| StandbyLockTask::Find { from });
         self.pledge.map(|pledge| pledge.task(self.stop.map(DelayedStop::next_read))).or_else(find).unwrap_or_default()
     }
 

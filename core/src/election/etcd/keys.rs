@@ -94,7 +94,7 @@ impl CandidateKey {
 
     /// Whether the key names a heartbeat port.
     #[must_use]
-    pub fn has_peer(&self) -> bool {
+    pub fn has_heartbeat(&self) -> bool {
         self.record.as_ref().is_some_and(|record| record.peer.is_some())
     }
 

@@ -96,7 +96,7 @@ impl EtcdLock {
         let keep_alive = KeepAliveResponse { sent, arrived: now.boot, ttl, raft_term: header.raft_term };
         self.change_lease(|lease| lease.keep_alives.on_response(keep_alive));
         if !self.must_confirm() {
-            self.read_raft_term_if_next(now, header.raft_term);
+            self.read_raft_term_if_heir(now, header.raft_term);
             self.finish_attempt(now, &attempt);
         } else if Protection::NoConfirm.is_off() {
             self.on_renewal_confirmed(now, &attempt, keep_alive);

@@ -27,7 +27,7 @@ pub(super) enum CandidateState {
     Jeopardy { term: Term },
     /// The candidate steps down: `/leader` responds with 503, but the lock may still be held.
     StandingDown(StandingDown),
-    /// The candidate has released everything, and its process ends.
+    /// The candidate has released its lock or left it to expire, and its process ends.
     Stopped,
 }
 

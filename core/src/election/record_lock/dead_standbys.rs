@@ -99,7 +99,7 @@ pub(super) fn remove_unresponsive(standbys: &mut Vec<NotedStandby>, last_term: O
 
 impl RecordLock {
     /// `calls`: whether a standby has a connection to this candidate.
-    pub(in crate::election) fn note_callers(&mut self, now: ClockReading, calls: impl Fn(&Identity) -> bool) {
+    pub(in crate::election) fn note_live_standbys(&mut self, now: ClockReading, calls: impl Fn(&Identity) -> bool) {
         let mut dead = std::mem::take(&mut self.dead_standbys);
         if self.has_term() {
             let silent: Vec<_> = self.observed.standbys().iter().filter(|entry| !calls(&entry.identity)).collect();

@@ -2,7 +2,7 @@
 //! is the write that the leader would have sent, so it replaces exactly one version.
 
 use super::RecordLock;
-use crate::election::contract::{DeputyTask, LeaderDeadlines, LockUpdate, Naming, SeenHolder, SeenLeader};
+use crate::election::contract::{LeaderDeadlines, LockUpdate, Naming, SeenHolder, SeenLeader, StandbyLockTask};
 use crate::election::heartbeat::{NamedDeputy, Peer};
 use crate::election::record::{NotedTerm, RecordNote, RecordSpec, SharedRecord};
 use crate::protections::Protection;
@@ -99,15 +99,15 @@ impl RecordLock {
     pub(super) fn deputy_read_at(&self) -> Option<Instant> {
         let desired = &self.link.desired.deputy;
         let check = match desired.task {
-            DeputyTask::Check { from } => Some(from).filter(|from| self.reads.last_sent() < *from),
-            DeputyTask::None | DeputyTask::Find { .. } | DeputyTask::Release(_) => None,
+            StandbyLockTask::Check { from } => Some(from).filter(|from| self.reads.last_sent() < *from),
+            StandbyLockTask::None | StandbyLockTask::Find { .. } | StandbyLockTask::Release(_) => None,
         };
         check.or(desired.tests_store_at.filter(|at| self.last_round_trip() < Some(*at)))
     }
 
     /// Whether this standby must release the record as it is.
     pub(super) fn releases_as_deputy(&self) -> bool {
-        let DeputyTask::Release(id) = self.link.desired.deputy.task else { return false };
+        let StandbyLockTask::Release(id) = self.link.desired.deputy.task else { return false };
         matches!(self.seen_holder(), SeenHolder::Leader(leader) if id.is_named_by(leader.deputy.as_ref().map(|it| it.id)))
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use strum::{EnumIter, IntoEnumIterator};
 
 use super::RecordLock;
-use crate::election::contract::DeputyTask;
+use crate::election::contract::StandbyLockTask;
 use crate::election::record::SharedRecord;
 use crate::election::view::StoreContact;
 use crate::time::{ClockReading, Instant};
@@ -118,7 +118,8 @@ impl RecordLock {
 
     /// A deputy need not be listed, and must notice soon that it has lost the store.
     fn follows_closely(&self) -> bool {
-        self.is_listed() || matches!(self.link.desired.deputy.task, DeputyTask::Check { .. } | DeputyTask::Release(_))
+        self.is_listed()
+            || matches!(self.link.desired.deputy.task, StandbyLockTask::Check { .. } | StandbyLockTask::Release(_))
     }
 
     /// Whether this is one of the many standbys of a Lease that have no particular reason to read.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::RecordLock;
 use super::parts::Source;
-use crate::election::contract::DeputyTask;
+use crate::election::contract::StandbyLockTask;
 use crate::election::record::SharedRecord;
 use crate::election::term_end::TermEnd;
 use crate::election::term_log::{Beginning, Verdict, forced_silence_min};
@@ -163,7 +163,7 @@ impl RecordLock {
         let (held, is_free) = (last.record.term(), record.holder().is_none());
         let released = record.note.term.as_ref().filter(|term| is_free && held.is_some() && term.peer.is_some());
         let deputy: Option<&Identity> = released.or(held).and_then(|term| term.deputy.as_ref()).map(|it| &it.identity);
-        let has_peer = held.is_some_and(|term| term.peer.is_some());
+        let has_heartbeat = held.is_some_and(|term| term.peer.is_some());
         if deputy.is_some() && self.is_releasing_deputy() {
             return TermEnd::ReleasedByDeputy;
         }
@@ -171,7 +171,7 @@ impl RecordLock {
             return TermEnd::Released;
         }
         let silence = change.seen_silence().max(change.written_silence());
-        let forced_from = forced_silence_min(self.lease_of(last), has_peer);
+        let forced_from = forced_silence_min(self.lease_of(last), has_heartbeat);
         if silence >= forced_from {
             // The next leader has another clock. And after an outage, the leader's own release is late too.
             let proven = if is_free { silence } else { change.seen_silence() };
@@ -186,13 +186,13 @@ impl RecordLock {
             Some(_) if is_watched && self.terms.is_port_dead(now) => TermEnd::ReleasedByDeputy,
             // A leader of an older version leaves its deputy in the record that it releases.
             Some(_) => TermEnd::Unknown,
-            None if has_peer && !is_free && !is_watched => TermEnd::Unknown,
+            None if has_heartbeat && !is_free && !is_watched => TermEnd::Unknown,
             None => TermEnd::Released,
         }
     }
 
     const fn is_releasing_deputy(&self) -> bool {
-        matches!(self.link.desired.deputy.task, DeputyTask::Release(_))
+        matches!(self.link.desired.deputy.task, StandbyLockTask::Release(_))
     }
 
     fn lease_of(&self, last: &LastRenewal) -> Duration {

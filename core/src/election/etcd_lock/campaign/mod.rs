@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::EtcdLock;
 use super::lease::{Lease, LeaseUse};
 use super::line::Ahead;
-use super::requests::{Agreement, SentRequest};
+use super::requests::{SentRequest, StoreAgreement};
 use crate::election::etcd::{CANDIDATES_LISTED_MAX, Call, Header, LockKey, Operation};
 use crate::election::notice::{ClaimResult, Notice};
 use crate::election::reason::Reason;
@@ -68,7 +68,7 @@ impl EtcdLock {
         self.link.is_standing_by()
             && !self.has_seen_reset()
             && !self.is_blocked()
-            && self.damage.agreement() == Agreement::Agreed
+            && self.damage.agreement() == StoreAgreement::Agreed
             && self.may_lead()
             && !self.link.desired.work_is_running
     }

@@ -9,7 +9,7 @@ mod reset;
 mod several_stores;
 
 use super::EtcdLock;
-use super::requests::Agreement;
+use super::requests::StoreAgreement;
 use crate::election::not_leading::NotLeading;
 use crate::ids::Revision;
 use crate::time::Instant;
@@ -39,7 +39,7 @@ impl DamageChecks {
         self.history.revision()
     }
 
-    pub(super) const fn agreement(&self) -> Agreement {
+    pub(super) const fn agreement(&self) -> StoreAgreement {
         self.comparison.agreement()
     }
 
@@ -54,7 +54,7 @@ impl EtcdLock {
         if self.has_seen_reset() {
             return Some(NotLeading::StoreReset);
         }
-        if self.damage.comparison.agreement() == Agreement::Disagreed {
+        if self.damage.comparison.agreement() == StoreAgreement::Disagreed {
             return Some(NotLeading::SeveralClusters);
         }
         match self.damage.blocker.get() {

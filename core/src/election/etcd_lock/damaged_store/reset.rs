@@ -8,7 +8,7 @@
 
 use crate::election::etcd::{Blockers, Call, CallResult, EtcdEvent, Header, Operation};
 use crate::election::etcd_lock::EtcdLock;
-use crate::election::etcd_lock::requests::{DirectPurpose, SentRequest, failure};
+use crate::election::etcd_lock::requests::{DirectPurpose, SentRequest, failure_notice};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::election::settings::Participation;
@@ -37,7 +37,7 @@ impl EtcdLock {
 
     pub fn on_reset_mark_written(&mut self, sent: &SentRequest, result: CallResult) {
         if let Err(error) = result {
-            self.report(failure(sent.endpoint, Operation::MarkReset, error));
+            self.report(failure_notice(sent.endpoint, Operation::MarkReset, error));
         }
     }
 

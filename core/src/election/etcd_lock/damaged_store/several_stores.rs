@@ -10,7 +10,7 @@ use crate::election::contract::LockUpdate;
 use crate::election::effect::Effect;
 use crate::election::etcd::{Body, Call, CallResult, CandidateKey, EtcdEffect, EtcdEvent, Header, LockKey, Operation};
 use crate::election::etcd_lock::EtcdLock;
-use crate::election::etcd_lock::requests::{Agreement, DirectPurpose, NoConfirmingEndpoint, SentRequest};
+use crate::election::etcd_lock::requests::{DirectPurpose, NoOwnStoreEndpoint, SentRequest, StoreAgreement};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::ids::{EndpointId, Revision};
@@ -20,16 +20,16 @@ use crate::time::{ClockReading, Instant};
 /// The result of the comparison, and how often it is repeated.
 #[derive(Clone, Copy, Debug)]
 pub struct StoreComparison {
-    agreement: Agreement,
+    agreement: StoreAgreement,
     start_over_not_before: Instant,
 }
 
 impl StoreComparison {
     pub const fn new(now: Instant) -> Self {
-        Self { agreement: Agreement::Pending, start_over_not_before: now }
+        Self { agreement: StoreAgreement::Pending, start_over_not_before: now }
     }
 
-    pub const fn agreement(&self) -> Agreement {
+    pub const fn agreement(&self) -> StoreAgreement {
         self.agreement
     }
 }
@@ -44,18 +44,18 @@ impl EtcdLock {
         let timeout = self.lease_ttl();
         self.damage.comparison.agreement = self.endpoints.agreement(now.boot, timeout);
         if Protection::NoStoreCheck.is_off() {
-            self.damage.comparison.agreement = Agreement::Agreed;
+            self.damage.comparison.agreement = StoreAgreement::Agreed;
             return;
         }
         if self.can_compare_stores() {
             for endpoint in self.endpoints.unchecked() {
                 self.check_store(now, endpoint);
             }
-            if self.endpoints.are_in_doubt() && !self.direct.is_checking_any() {
-                match self.endpoints.confirming_endpoint(now.boot, timeout) {
-                    Ok(Some(confirming_endpoint)) => self.check_store(now, confirming_endpoint),
+            if self.endpoints.is_any_store_in_doubt() && !self.direct.has_store_checks() {
+                match self.endpoints.own_store_endpoint(now.boot, timeout) {
+                    Ok(Some(own_store_endpoint)) => self.check_store(now, own_store_endpoint),
                     Ok(None) => {}
-                    Err(NoConfirmingEndpoint) => self.lose_registration(),
+                    Err(NoOwnStoreEndpoint) => self.lose_registration(),
                 }
             }
         }
@@ -65,7 +65,7 @@ impl EtcdLock {
 
     /// Whether this candidate has compared the stores with a key, and may have left the queue because they differ.
     pub fn has_found_several_stores(&self) -> bool {
-        self.is_queue() && self.own_key.was_in_line() && self.damage.comparison.agreement == Agreement::Disagreed
+        self.is_queue() && self.own_key.was_in_line() && self.damage.comparison.agreement == StoreAgreement::Disagreed
     }
 
     /// The first registration decides which store is this candidate's. Earlier reads may have come from another one.
@@ -80,7 +80,7 @@ impl EtcdLock {
     /// This candidate has registered a new key through this endpoint. The checks in flight are about an older key.
     pub fn on_registered_through(&mut self, endpoint: EndpointId) {
         self.endpoints.registered_through(endpoint);
-        self.direct.give_up_checks();
+        self.direct.give_up_store_checks();
     }
 
     /// A check over an earlier connection shows nothing about the new one. But the connection to a refused endpoint is
@@ -88,13 +88,13 @@ impl EtcdLock {
     pub fn on_connected(&mut self, endpoint: EndpointId) {
         self.endpoints.note_connection(endpoint);
         if !self.endpoints.is_refused(endpoint) {
-            self.direct.give_up_check(endpoint);
+            self.direct.give_up_store_check(endpoint);
         }
     }
 
     /// Reads this candidate's key from this endpoint.
     pub fn check_store(&mut self, now: ClockReading, endpoint: EndpointId) {
-        if !self.direct.is_checking(endpoint) {
+        if !self.direct.has_store_check(endpoint) {
             let sent = self.send_once(now, endpoint, Call::Confirm);
             self.direct.add(DirectPurpose::StoreCheck, sent);
         }
@@ -111,7 +111,7 @@ impl EtcdLock {
         };
         self.endpoints.end_silence(endpoint);
         if !candidate.is_some_and(|key| self.is_own_key(&key)) {
-            self.endpoints.note_key_missing(now.boot, endpoint);
+            self.endpoints.note_own_key_missing(now.boot, endpoint);
             self.step_down_for_rival(now, endpoint, lock.as_ref());
             return;
         }
@@ -122,7 +122,7 @@ impl EtcdLock {
         if self.endpoints.is_refused(endpoint) {
             self.report(Notice::EndpointReadmitted { endpoint });
         }
-        for other in self.endpoints.note_key_shown(endpoint, sent.at.boot) {
+        for other in self.endpoints.note_own_key_found(endpoint, sent.at.boot) {
             self.on_other_store(now, other, response.header);
             if self.link.leading_term().is_some() {
                 // Another candidate may lead in that store.
@@ -159,7 +159,7 @@ impl EtcdLock {
     /// both step down, and no candidate claims the lock while both stores respond.
     fn step_down_for_rival(&mut self, now: ClockReading, endpoint: EndpointId, lock: Option<&LockKey>) {
         let is_held = lock.is_some_and(|lock| lock.lease.is_some());
-        let disagreed = self.endpoints.agreement(now.boot, self.lease_ttl()) == Agreement::Disagreed;
+        let disagreed = self.endpoints.agreement(now.boot, self.lease_ttl()) == StoreAgreement::Disagreed;
         if is_held && disagreed && self.endpoints.is_refused(endpoint) {
             self.link.notify(LockUpdate::MustResign(Reason::SeveralClusters));
         }
@@ -180,7 +180,7 @@ impl EtcdLock {
         if !may || !self.endpoints.has_other_store() {
             return;
         }
-        let is_gone = self.endpoints.confirming_endpoint(now.boot, self.lease_ttl()).is_err();
+        let is_gone = self.endpoints.own_store_endpoint(now.boot, self.lease_ttl()).is_err();
         if is_gone || self.endpoints.has_mostly_other_store() {
             self.start_over(now);
         }
@@ -194,7 +194,7 @@ impl EtcdLock {
         self.drop_lease();
         self.pending.give_up_all();
         self.direct.give_up_probes();
-        self.direct.give_up_checks();
+        self.direct.give_up_store_checks();
         self.endpoints.start_over(now.boot);
         self.forget_store();
         self.reads.read_at(now.boot);

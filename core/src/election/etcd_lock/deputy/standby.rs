@@ -2,7 +2,7 @@
 //! each change would then cost etcd a message to every candidate. The deputy's release deletes that key too, so that a
 //! leader that is restarted can register at once.
 
-use crate::election::contract::{DeputyTask, SeenHolder, SeenLeader};
+use crate::election::contract::{SeenHolder, SeenLeader, StandbyLockTask};
 use crate::election::etcd::{Call, CandidateKey, LockKey, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::ids::{Identity, Revision};
@@ -24,7 +24,7 @@ impl EtcdLock {
     /// The lock key, if this candidate could be the deputy of its holder. After a crash, its start lasts until its old key
     /// has expired. It serves meanwhile, because the leader may have no other standby.
     fn lock_of_other(&self) -> Option<&LockKey> {
-        let is_standby = self.link.is_standing_by() || (self.link.is_starting() && self.own_key.was_taken());
+        let is_standby = self.link.is_standing_by() || (self.link.is_starting() && self.own_key.was_identity_taken());
         let may_serve = self.settings.peer().is_some() && is_standby && !self.has_seen_reset();
         self.observed_lock
             .lock()
@@ -75,10 +75,10 @@ impl EtcdLock {
         }
         let Some(read) = self.leader_key() else { return self.is_at_front().then_some(Instant::from_nanos(0)) };
         let from = match self.link.desired.deputy.task {
-            DeputyTask::None => None,
-            DeputyTask::Find { from } => self.is_at_front().then_some(from),
-            DeputyTask::Check { from } => Some(from),
-            DeputyTask::Release(_) => read.tried.map(|(_, answered)| answered),
+            StandbyLockTask::None => None,
+            StandbyLockTask::Find { from } => self.is_at_front().then_some(from),
+            StandbyLockTask::Check { from } => Some(from),
+            StandbyLockTask::Release(_) => read.tried.map(|(_, answered)| answered),
         };
         from.filter(|from| read.sent < *from)
     }
@@ -88,7 +88,7 @@ impl EtcdLock {
     }
 
     fn release_for_leader(&self) -> Option<Call> {
-        let DeputyTask::Release(id) = self.link.desired.deputy.task else { return None };
+        let StandbyLockTask::Release(id) = self.link.desired.deputy.task else { return None };
         let LeaderKey { token, key, tried, .. } = self.leader_key()?;
         let key = key.as_ref().filter(|key| id.is_named_by(key.deputy().map(|deputy| deputy.id)))?;
         let (leader, lease, version) = (key.identity.clone(), key.lease?, key.mod_revision);

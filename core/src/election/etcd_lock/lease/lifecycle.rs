@@ -61,7 +61,7 @@ impl EtcdLock {
         if let LeaseState::Granting(_, raft_term) = self.lease {
             self.lease = LeaseState::Held(Lease::new(granted, self.standby_lease_use(), Some(raft_term), now.boot));
         } else {
-            self.change_lease(|lease| lease.on_next_granted(granted, ttl));
+            self.change_lease(|lease| lease.on_next_lease_granted(granted, ttl));
         }
     }
 

@@ -45,14 +45,14 @@ impl LeaseState {
     /// earlier grant counts as one of the current raft term.
     fn forget_raft_terms(&mut self) {
         /// etcd counts from 1.
-        const NEVER: RaftTerm = RaftTerm(0);
+        const NO_RAFT_TERM: RaftTerm = RaftTerm(0);
         match self {
             Self::None | Self::Revoking(_) => {}
-            Self::Granting(_, granted_in) => *granted_in = NEVER,
+            Self::Granting(_, granted_in) => *granted_in = NO_RAFT_TERM,
             Self::Held(lease) => {
                 lease.granted_in = None;
                 if let Some(next) = &mut lease.next {
-                    next.granted_in = NEVER;
+                    next.granted_in = NO_RAFT_TERM;
                 }
             }
         }
@@ -133,7 +133,7 @@ impl Lease {
         self.next = Some(NextLease { usage, granted_in, step: MoveStep::Granting });
     }
 
-    const fn on_next_granted(&mut self, id: LeaseId, ttl: Duration) {
+    const fn on_next_lease_granted(&mut self, id: LeaseId, ttl: Duration) {
         if let Some(NextLease { step: step @ MoveStep::Granting, .. }) = &mut self.next {
             *step = MoveStep::Granted { id, ttl };
         }
@@ -175,7 +175,7 @@ impl Lease {
         };
     }
 
-    const fn on_replaced_revoked(&mut self) {
+    const fn on_old_lease_revoked(&mut self) {
         self.replaced = None;
     }
 

@@ -52,7 +52,7 @@ impl EtcdLock {
 
     /// A standby sends no confirm, so only its keep-alives hint at a new raft term. The next in line then reads at
     /// once, because only a linearizable response proves the raft term.
-    pub fn read_raft_term_if_next(&mut self, now: ClockReading, raft_term: RaftTerm) {
+    pub fn read_raft_term_if_heir(&mut self, now: ClockReading, raft_term: RaftTerm) {
         if self.will_claim_next() && self.raft_term() < Some(raft_term) {
             self.reads.read_by(now.boot);
         }
@@ -179,7 +179,7 @@ impl EtcdLock {
         self.close_streams(streams);
         self.pending.give_up(Operation::Move);
         // A store check in flight may show the key with the old lease, which would look like another store's key.
-        self.direct.give_up_checks();
+        self.direct.give_up_store_checks();
         self.recovery.on_moved(id);
         self.announce_again();
         if !only_lengthens {
@@ -193,7 +193,7 @@ impl EtcdLock {
         if let Some(lease) = self.held_lease().and_then(Lease::replaced) {
             self.revoke_once(now, endpoint, lease);
         }
-        self.change_lease(Lease::on_replaced_revoked);
+        self.change_lease(Lease::on_old_lease_revoked);
     }
 
     /// Stops waiting for the response to a move. Returns the new lease, which may have the keys.

@@ -148,7 +148,7 @@ impl Renewals {
         self.take_where(|it| it.sent.boot < useful_from && !(it.stream == stream && it.awaits_keep_alive()));
         (self.stream, self.renew_at, self.hedge_at) = (Some(stream), renew_at, None);
         self.backoff.reset();
-        self.unneeded(before)
+        self.unused_streams(before)
     }
 
     /// Plans the next attempt after a failure. If another attempt is still in flight, the next one is a hedge for it.
@@ -183,7 +183,7 @@ impl Renewals {
     pub fn give_up_confirms(&mut self) -> Vec<KeepAliveStream> {
         let before = self.streams();
         self.take_where(|attempt| !attempt.awaits_keep_alive());
-        self.unneeded(before)
+        self.unused_streams(before)
     }
 
     /// Renews at this instant if that is earlier than planned. An attempt in flight is not interrupted.
@@ -235,7 +235,7 @@ impl Renewals {
         self.attempts.extract_if(.., is_meant).chain(self.overdue.extract_if(.., is_meant)).collect()
     }
 
-    fn unneeded(&self, mut streams: Vec<KeepAliveStream>) -> Vec<KeepAliveStream> {
+    fn unused_streams(&self, mut streams: Vec<KeepAliveStream>) -> Vec<KeepAliveStream> {
         streams.retain(|stream| !self.uses(*stream));
         streams
     }

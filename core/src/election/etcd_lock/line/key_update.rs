@@ -36,7 +36,7 @@ impl EtcdLock {
         Some(Call::Amend { lease, replaces: key.mod_revision, record })
     }
 
-    pub fn on_amended(&mut self, lease: LeaseId, key: Option<CandidateKey>) {
+    pub fn on_own_record_updated(&mut self, lease: LeaseId, key: Option<CandidateKey>) {
         if !self.has_lease(lease) || self.place().is_none() {
             return;
         }

@@ -14,7 +14,7 @@ mod skipped_reads;
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::requests::{Agreement, SentRequest, WatchPurpose};
+use super::requests::{SentRequest, StoreAgreement, WatchPurpose};
 use crate::election::contract::LockTask;
 use crate::election::etcd::{Call, CandidateKey, CandidateRecord, Header, Operation};
 use crate::election::notice::Notice;
@@ -27,7 +27,7 @@ pub use own_key::{OwnKey, Registration};
 pub use skipped_reads::SkippableReads;
 
 /// How long etcd may take to remove an expired lease. It checks every half second.
-const EXPIRY_SLACK: Duration = Duration::from_secs(1);
+const LEASE_EXPIRY_SLACK: Duration = Duration::from_secs(1);
 
 impl EtcdLock {
     /// The `create_revision` of this candidate's key, if it is registered.
@@ -199,7 +199,7 @@ impl EtcdLock {
     /// reachable endpoints belong to one store.
     fn is_start_complete(&self) -> bool {
         let placed = match self.own_key.state() {
-            Registration::Registered { .. } => self.damage.agreement() == Agreement::Agreed,
+            Registration::Registered { .. } => self.damage.agreement() == StoreAgreement::Agreed,
             Registration::None => {
                 let stays_out = !self.may_lead() || self.queue.yields_as_job();
                 stays_out && !self.endpoints.has_other_store() && !self.link.desired.is_lock_check_pending
@@ -257,8 +257,8 @@ impl EtcdLock {
             // Another lease has a key with this identity. If the key is from an earlier process of this candidate, it
             // expires within a lease TTL. If it lasts longer, another replica uses the same identity.
             let retry_at = now.boot.after(self.standby_timings().keepalive_interval());
-            let since = self.own_key.on_taken(now.boot, key.lease, retry_at);
-            let is_alive = now.boot >= since.after(self.lease_ttl() + EXPIRY_SLACK);
+            let since = self.own_key.on_identity_taken(now.boot, key.lease, retry_at);
+            let is_alive = now.boot >= since.after(self.lease_ttl() + LEASE_EXPIRY_SLACK);
             let is_of_standby = key.record.as_ref().is_some_and(|record| record.leading_since.is_none());
             let ttl = if is_of_standby { self.standby_timings().lease_ttl() } else { self.lease_ttl() };
             self.report(Notice::IdentityTaken { lease: key.lease, lasts: (!is_alive).then_some(ttl) });

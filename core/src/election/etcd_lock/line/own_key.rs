@@ -47,7 +47,7 @@ impl OwnKey {
         self.was_in_line
     }
 
-    pub const fn was_taken(&self) -> bool {
+    pub const fn was_identity_taken(&self) -> bool {
         self.taken_by.is_some()
     }
 
@@ -92,7 +92,7 @@ impl OwnKey {
     }
 
     /// Another process has registered this identity, with the lease `by`. Returns when that lease was first seen there.
-    pub(super) fn on_taken(&mut self, now: Instant, by: Option<LeaseId>, retry_at: Instant) -> Instant {
+    pub(super) fn on_identity_taken(&mut self, now: Instant, by: Option<LeaseId>, retry_at: Instant) -> Instant {
         let since = self.taken_by.filter(|(lease, _)| *lease == by).map_or(now, |(_, since)| since);
         self.state = Registration::Taken { retry_at };
         self.taken_by = Some((by, since));

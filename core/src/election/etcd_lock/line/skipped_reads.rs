@@ -15,7 +15,7 @@ use crate::time::ClockReading;
 
 /// `/status` lists the candidates, so the line must still be read now and then. All candidates together read it about
 /// this many times per TTL for each place of the front. In a line of up to 32 candidates, no read is skipped.
-const READS_PER_FRONT_PLACE: u64 = 4;
+const LINE_READS_PER_FRONT_PLACE: u64 = 4;
 
 /// What the last read of the line allows the next reads to leave out.
 #[derive(Clone, Debug, Default)]
@@ -31,7 +31,7 @@ impl SkippableReads {
     pub fn after_read(around: &[CandidateKey], place: Revision, front: usize, total: u64) -> Self {
         let before = around.iter().take(front).filter(|key| key.create_revision < place);
         let before: Vec<_> = before.map(|key| (key.identity.clone(), key.create_revision)).collect();
-        let left = total.saturating_sub(1) / (READS_PER_FRONT_PLACE * front as u64);
+        let left = total.saturating_sub(1) / (LINE_READS_PER_FRONT_PLACE * front as u64);
         if before.len() == front { Self { before, left } } else { Self::default() }
     }
 }
@@ -52,7 +52,7 @@ impl EtcdLock {
     }
 
     /// Handles a read that has skipped the line, because the keys before this candidate's still exist.
-    pub fn on_place_kept(&mut self, now: ClockReading, header: Header, lock: Option<LockKey>) {
+    pub fn on_line_read_skipped(&mut self, now: ClockReading, header: Header, lock: Option<LockKey>) {
         self.skippable_reads.left = self.skippable_reads.left.saturating_sub(1);
         self.plan_next_read(now, lock.as_ref());
         // A watch that is opened again starts at this revision. An older one may have been compacted.

@@ -5,7 +5,7 @@ use crate::election::effect::Effect;
 use crate::election::etcd::{CallError, CandidateKey, EtcdEffect, Header, Operation, WatchTarget, WatchedChange};
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::etcd_lock::line::Ahead;
-use crate::election::etcd_lock::requests::{WatchPurpose, failure, timeout_error};
+use crate::election::etcd_lock::requests::{WatchPurpose, failure_notice, timeout_error};
 use crate::election::readiness::Readiness;
 use crate::election::settings::Participation;
 use crate::ids::WatchId;
@@ -141,7 +141,7 @@ impl EtcdLock {
 
     pub fn on_watch_ended(&mut self, now: ClockReading, watch: WatchId, error: CallError) {
         if let Some((_, endpoint)) = self.watches.find(watch) {
-            self.report(failure(endpoint, Operation::Watch, error));
+            self.report(failure_notice(endpoint, Operation::Watch, error));
             self.on_watch_gone(now, watch);
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::etcd_lock::campaign::UNCLAIMED_TIMEOUT;
-use crate::election::etcd_lock::requests::Agreement;
+use crate::election::etcd_lock::requests::StoreAgreement;
 use crate::time::{ClockReading, Instant};
 
 /// Why this candidate keeps no key in the queue, apart from a cool-down.
@@ -48,9 +48,10 @@ impl EtcdLock {
     /// Keeps this candidate out of the queue while its endpoints lead to several stores. Only its key can show that this
     /// has ended. So it registers once per lease TTL, for as long as the checks of the endpoints take.
     pub fn stay_out_of_several_stores(&mut self, now: ClockReading) {
-        let applies = self.is_queue() && self.link.is_follower() && self.damage.agreement() == Agreement::Disagreed;
+        let applies =
+            self.is_queue() && self.link.is_follower() && self.damage.agreement() == StoreAgreement::Disagreed;
         self.queue.compare_again_at = self.queue.compare_again_at.filter(|at| applies && now.boot < *at);
-        let is_compared = self.place().is_some() && !self.direct.is_checking_any() && self.endpoints.are_all_tried();
+        let is_compared = self.place().is_some() && !self.direct.has_store_checks() && self.endpoints.are_all_tried();
         if applies && is_compared {
             self.queue.compare_again_at = self.queue.compare_again_at.or(Some(now.boot.after(self.lease_ttl())));
             self.leave_line();

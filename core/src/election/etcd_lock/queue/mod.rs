@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::EtcdLock;
 use super::lease::Lease;
 use super::line::Ahead;
-use super::requests::{Agreement, SentRequest, WatchPurpose};
+use super::requests::{SentRequest, StoreAgreement, WatchPurpose};
 use crate::election::etcd::{CandidateKey, Header, Layout, LockKey, Operation, WatchTarget, WatchedChange};
 use crate::election::reason::Reason;
 use crate::ids::{Identity, LeaseId, PodRevision};
@@ -118,7 +118,7 @@ impl EtcdLock {
     /// Whether this candidate may lead by a key that it did not have to claim. A claim is only sent while all endpoints
     /// lead to one store, and a queue has no claims.
     pub(super) fn may_lead_without_claim(&self) -> bool {
-        !self.is_queue() || self.damage.agreement() == Agreement::Agreed
+        !self.is_queue() || self.damage.agreement() == StoreAgreement::Agreed
     }
 
     /// Leads if an observation shows this candidate's key in front. Like a claim, the observation confirms the

@@ -39,11 +39,11 @@ impl DirectRequests {
         self.probes.iter().any(|sent| sent.endpoint == endpoint)
     }
 
-    pub fn is_checking(&self, endpoint: EndpointId) -> bool {
+    pub fn has_store_check(&self, endpoint: EndpointId) -> bool {
         self.store_checks.iter().any(|sent| sent.endpoint == endpoint)
     }
 
-    pub const fn is_checking_any(&self) -> bool {
+    pub const fn has_store_checks(&self) -> bool {
         !self.store_checks.is_empty()
     }
 
@@ -89,11 +89,11 @@ impl DirectRequests {
         self.probes.iter().chain(&self.store_checks).map(|sent| timeouts.overdue_at(sent.at.boot)).min()
     }
 
-    pub fn give_up_check(&mut self, endpoint: EndpointId) {
+    pub fn give_up_store_check(&mut self, endpoint: EndpointId) {
         self.store_checks.retain(|sent| sent.endpoint != endpoint);
     }
 
-    pub fn give_up_checks(&mut self) {
+    pub fn give_up_store_checks(&mut self) {
         self.store_checks.clear();
     }
 

@@ -22,7 +22,7 @@ use crate::ids::{EndpointId, OpId};
 use crate::response_time::Timeouts;
 use crate::time::ClockReading;
 pub use direct::{DirectPurpose, DirectRequests};
-pub use endpoints::{Agreement, EndpointPool, NoConfirmingEndpoint};
+pub use endpoints::{EndpointPool, NoOwnStoreEndpoint, StoreAgreement};
 pub use open_watches::{WatchPurpose, Watches};
 use pending::RequestSender;
 pub use pending::{PendingRequests, SentRequest};
@@ -84,6 +84,6 @@ pub(super) fn timeout_error() -> CallError {
     CallError { kind: CallErrorKind::Timeout, message: "no answer within the attempt timeout".into() }
 }
 
-pub(super) fn failure(endpoint: EndpointId, operation: Operation, error: CallError) -> Notice {
+pub(super) fn failure_notice(endpoint: EndpointId, operation: Operation, error: CallError) -> Notice {
     Notice::EtcdFailed { endpoint, operation, kind: error.kind, message: error.message }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::direct::DirectPurpose;
 use super::pending::SentRequest;
-use super::{failure, timeout_error};
+use super::{failure_notice, timeout_error};
 use crate::election::effect::Effect;
 use crate::election::etcd::{Body, Call, CallError, CallResult, EtcdEffect, Header, Operation};
 use crate::election::etcd_lock::EtcdLock;
@@ -67,7 +67,7 @@ impl EtcdLock {
             // No endpoint gets requests any more, so no other failure will show that etcd does not respond.
             self.reachability.note_failure(now.boot);
         }
-        self.report(failure(endpoint, operation, error));
+        self.report(failure_notice(endpoint, operation, error));
     }
 
     /// Returns whether an endpoint that belonged to another store may be used again. If this candidate has a key, a
@@ -77,7 +77,7 @@ impl EtcdLock {
         self.endpoints.end_silence(endpoint);
         // In a queue, a candidate with several stores has no key now, but will register again. That key decides then.
         let compares_later =
-            self.has_found_several_stores() && self.endpoints.confirming_endpoint(now.boot, self.lease_ttl()).is_ok();
+            self.has_found_several_stores() && self.endpoints.own_store_endpoint(now.boot, self.lease_ttl()).is_ok();
         if !self.can_compare_stores() && !compares_later && self.endpoints.is_pinned_cluster(header.cluster) {
             self.endpoints.readmit(endpoint);
             self.report(Notice::EndpointReadmitted { endpoint });

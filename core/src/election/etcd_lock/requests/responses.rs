@@ -2,7 +2,7 @@
 
 use super::direct::DirectPurpose;
 use super::pending::SentRequest;
-use super::{failure, timeout_error};
+use super::{failure_notice, timeout_error};
 use crate::election::etcd::{Body, Call, CallError, CallErrorKind, CallResult, Header, Operation, Response};
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::notice::{ClaimResult, Notice};
@@ -70,12 +70,12 @@ impl EtcdLock {
             }
             (Call::Observe { .. }, Body::PlaceKept { lock, blockers }) => {
                 self.on_blockers_read(now, at, blockers);
-                self.on_place_kept(now, header, lock);
+                self.on_line_read_skipped(now, header, lock);
             }
             (Call::Register { lease, .. }, Body::Registered(key)) => {
                 self.on_registered(now, &sent, header, lease, &key);
             }
-            (Call::Amend { lease, .. }, Body::Amended(key)) => self.on_amended(lease, key),
+            (Call::Amend { lease, .. }, Body::Amended(key)) => self.on_own_record_updated(lease, key),
             (Call::Invite { .. }, Body::Amended(key)) => self.on_invited(now, key),
             (Call::Unregister { .. }, Body::Gone) => self.on_unregistered(),
             (Call::Resume { lease, .. }, Body::Resumed { candidate, lock }) => {
@@ -125,7 +125,7 @@ impl EtcdLock {
     fn on_request_lease_missing(&mut self, id: OpId, lease: LeaseId, error: CallError) {
         let Some((call, sent)) = self.pending.finish(id) else { return };
         let operation = call.operation();
-        self.report(failure(sent.endpoint, operation, error));
+        self.report(failure_notice(sent.endpoint, operation, error));
         if operation == Operation::Claim {
             self.report(Notice::ClaimFinished(ClaimResult::LeaseGone));
         }
@@ -142,7 +142,7 @@ impl EtcdLock {
         if error.kind == CallErrorKind::Timeout {
             self.watches.close_on(endpoint, &mut self.out);
         }
-        self.report(failure(endpoint, operation, error));
+        self.report(failure_notice(endpoint, operation, error));
     }
 
     /// Whether this candidate repeats a request that etcd has refused for lack of a login or a permission.

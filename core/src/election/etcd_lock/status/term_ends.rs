@@ -13,7 +13,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::election::contract::DeputyTask;
+use crate::election::contract::StandbyLockTask;
 use crate::election::etcd::{
     CandidateKey, Deletion, Finding, Header, LeaseTime, Operation, REVOKE_WAIT, Subject, TermEndQuery,
 };
@@ -138,7 +138,7 @@ impl EtcdLock {
     }
 
     fn end_term(&mut self, now: Instant, term: FollowedTerm, is_watched: bool) {
-        let is_deputy = matches!(self.link.desired.deputy.task, DeputyTask::Release(_));
+        let is_deputy = matches!(self.link.desired.deputy.task, StandbyLockTask::Release(_));
         let was_port_dead = self.terms.is_port_dead(now);
         let is_overwritten =
             self.observed_lock.lock().is_some_and(|lock| lock.create_revision == term.leader.term.token);
@@ -220,16 +220,19 @@ impl EtcdLock {
                 (candidate.as_deref(), *lease, *time, *has_ended_since)
             }
         };
-        let has_peer = candidate.is_some_and(CandidateKey::has_peer);
+        let has_heartbeat = candidate.is_some_and(CandidateKey::has_heartbeat);
         // A leader that comes back after its deputy's release revokes its lease too.
         let after_revoke = |time| {
             let is_own = self.is_queue()
-                || (has_peer && self.is_long(time) && !ended.was_port_dead && self.terms.is_present_since(ended.at));
+                || (has_heartbeat
+                    && self.is_long(time)
+                    && !ended.was_port_dead
+                    && self.terms.is_present_since(ended.at));
             if is_own { TermEnd::Released } else { TermEnd::Unknown }
         };
         let Some(time) = time else {
             let Some(sample) = ended.term.sample.filter(|_| ended.term.lease == lease) else { return TermEnd::Unknown };
-            let is_only_explanation = candidate.is_some() && !has_peer && self.terms.is_present_since(ended.at);
+            let is_only_explanation = candidate.is_some() && !has_heartbeat && self.terms.is_present_since(ended.at);
             return if now < sample.earliest_expiry() {
                 after_revoke(sample.time)
             } else if ended.at >= sample.earliest_expiry()
@@ -241,7 +244,7 @@ impl EtcdLock {
             };
         };
         let silence_max = time.granted.saturating_sub(time.remaining);
-        let forced_from = forced_silence_min(time.granted, has_peer);
+        let forced_from = forced_silence_min(time.granted, has_heartbeat);
         if self.is_queue() {
             let overdue = forced_from.max(self.settings.timings.keepalive_interval() + self.attempt_timeout());
             if silence_max < forced_from {

@@ -27,7 +27,7 @@ pub enum EndpointStore {
 
 /// Whether all endpoints that can be reached belong to one store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Agreement {
+pub enum StoreAgreement {
     /// All endpoints belong to one store. Or more than half of them belong to this candidate's store, so that no other
     /// store can have as many.
     Agreed,
@@ -38,7 +38,7 @@ pub enum Agreement {
 }
 
 /// No endpoint can show whether this candidate's key still exists.
-pub struct NoConfirmingEndpoint;
+pub struct NoOwnStoreEndpoint;
 
 impl EndpointPool {
     fn count(&self, store: EndpointStore) -> usize {
@@ -77,7 +77,7 @@ impl EndpointPool {
 
     /// The endpoint has shown this candidate's key to a request that was sent at `sent`. Returns the endpoints that did
     /// not show the key before that: they belong to another store.
-    pub fn note_key_shown(&mut self, id: EndpointId, sent: Instant) -> Vec<EndpointId> {
+    pub fn note_own_key_found(&mut self, id: EndpointId, sent: Instant) -> Vec<EndpointId> {
         let endpoint = &mut self.list[id.0];
         endpoint.store = EndpointStore::Own;
         endpoint.view.health = EndpointHealth::Answering;
@@ -93,32 +93,32 @@ impl EndpointPool {
     }
 
     /// The endpoint has not shown this candidate's key.
-    pub fn note_key_missing(&mut self, now: Instant, id: EndpointId) {
+    pub fn note_own_key_missing(&mut self, now: Instant, id: EndpointId) {
         let endpoint = &mut self.list[id.0];
         if endpoint.store != EndpointStore::Other {
             endpoint.store = EndpointStore::Doubted { since: now };
         }
     }
 
-    pub fn are_in_doubt(&self) -> bool {
+    pub fn is_any_store_in_doubt(&self) -> bool {
         self.list.iter().any(|endpoint| matches!(endpoint.store, EndpointStore::Doubted { .. }))
     }
 
     /// An endpoint that has shown this candidate's key and can be checked again now. `Ok(None)`: such endpoints exist,
     /// but do not respond at the moment. `Err`: none exists, or none has responded for `timeout`.
-    pub fn confirming_endpoint(
+    pub fn own_store_endpoint(
         &self,
         now: Instant,
         timeout: Duration,
-    ) -> Result<Option<EndpointId>, NoConfirmingEndpoint> {
+    ) -> Result<Option<EndpointId>, NoOwnStoreEndpoint> {
         let mut own = self.ids().filter(|id| self.list[id.0].store == EndpointStore::Own).peekable();
         if own.peek().is_none() {
-            return Err(NoConfirmingEndpoint);
+            return Err(NoOwnStoreEndpoint);
         }
         let (responding, silent): (Vec<_>, Vec<_>) = own.partition(|id| self.list[id.0].is_responding());
         match responding.first() {
             Some(id) => Ok(Some(*id)),
-            None if silent.iter().all(|id| self.list[id.0].is_silent_for(now, timeout)) => Err(NoConfirmingEndpoint),
+            None if silent.iter().all(|id| self.list[id.0].is_silent_for(now, timeout)) => Err(NoOwnStoreEndpoint),
             None => Ok(None),
         }
     }
@@ -126,23 +126,23 @@ impl EndpointPool {
     /// Whether the endpoints that can be reached belong to the store in which the candidate is registered. An endpoint
     /// of another store counts until it has been silent for `timeout`, because a single failure does not prove that no
     /// candidate leads there.
-    pub fn agreement(&self, now: Instant, timeout: Duration) -> Agreement {
+    pub fn agreement(&self, now: Instant, timeout: Duration) -> StoreAgreement {
         if self.list.len() == 1 || self.count(EndpointStore::Own) * 2 > self.list.len() {
-            return Agreement::Agreed;
+            return StoreAgreement::Agreed;
         }
         if self
             .list
             .iter()
             .any(|endpoint| endpoint.store == EndpointStore::Other && !endpoint.is_silent_for(now, timeout))
         {
-            return Agreement::Disagreed;
+            return StoreAgreement::Disagreed;
         }
         let is_open = |endpoint: &EndpointState| match endpoint.view.health {
             EndpointHealth::Unknown => true,
             EndpointHealth::Answering => endpoint.store != EndpointStore::Own,
             EndpointHealth::Failing { .. } | EndpointHealth::Refused | EndpointHealth::Unsupported(_) => false,
         };
-        if self.list.iter().any(is_open) { Agreement::Pending } else { Agreement::Agreed }
+        if self.list.iter().any(is_open) { StoreAgreement::Pending } else { StoreAgreement::Agreed }
     }
 
     /// Whether any endpoint is known to belong to another store.
@@ -205,7 +205,7 @@ mod tests {
         endpoints
     }
 
-    fn agreement(endpoints: &EndpointPool) -> Agreement {
+    fn agreement(endpoints: &EndpointPool) -> StoreAgreement {
         endpoints.agreement(at(10), TIMEOUT)
     }
 
@@ -216,56 +216,56 @@ mod tests {
     #[test]
     fn an_endpoint_that_answers_must_show_the_key_and_one_that_is_down_need_not() {
         let mut endpoints = registered(2);
-        assert_eq!((agreement(&endpoints), endpoints.unchecked()), (Agreement::Pending, vec![EndpointId(1)]));
+        assert_eq!((agreement(&endpoints), endpoints.unchecked()), (StoreAgreement::Pending, vec![EndpointId(1)]));
         fail(&mut endpoints, 1, 1);
-        assert_eq!((agreement(&endpoints), endpoints.unchecked()), (Agreement::Agreed, vec![]));
+        assert_eq!((agreement(&endpoints), endpoints.unchecked()), (StoreAgreement::Agreed, vec![]));
         endpoints.note_response(EndpointId(1), ClusterId(7));
-        assert_eq!(agreement(&endpoints), Agreement::Pending);
-        endpoints.note_key_shown(EndpointId(1), at(2));
-        assert_eq!(agreement(&endpoints), Agreement::Agreed);
+        assert_eq!(agreement(&endpoints), StoreAgreement::Pending);
+        endpoints.note_own_key_found(EndpointId(1), at(2));
+        assert_eq!(agreement(&endpoints), StoreAgreement::Agreed);
         endpoints.note_connection(EndpointId(1));
-        assert_eq!(agreement(&endpoints), Agreement::Pending, "the new connection may lead to another store");
+        assert_eq!(agreement(&endpoints), StoreAgreement::Pending, "the new connection may lead to another store");
     }
 
     #[test]
     fn endpoints_agree_when_more_than_half_show_the_key() {
         let mut endpoints = registered(3);
-        assert_eq!(agreement(&endpoints), Agreement::Pending);
-        endpoints.note_key_shown(EndpointId(1), at(1));
-        assert_eq!(agreement(&endpoints), Agreement::Agreed);
+        assert_eq!(agreement(&endpoints), StoreAgreement::Pending);
+        endpoints.note_own_key_found(EndpointId(1), at(1));
+        assert_eq!(agreement(&endpoints), StoreAgreement::Agreed);
     }
 
     #[test]
     fn an_endpoint_without_the_key_is_refused_once_another_has_shown_that_it_is_still_there() {
         let mut endpoints = registered(2);
-        endpoints.note_key_missing(at(5), EndpointId(1));
-        assert_eq!(agreement(&endpoints), Agreement::Pending);
-        assert!(matches!(endpoints.confirming_endpoint(at(5), TIMEOUT), Ok(Some(EndpointId(0)))));
-        assert_eq!(endpoints.note_key_shown(EndpointId(0), at(4)), [], "the key may have been deleted since");
-        assert_eq!(endpoints.note_key_shown(EndpointId(0), at(5)), [EndpointId(1)]);
-        assert_eq!(agreement(&endpoints), Agreement::Disagreed);
+        endpoints.note_own_key_missing(at(5), EndpointId(1));
+        assert_eq!(agreement(&endpoints), StoreAgreement::Pending);
+        assert!(matches!(endpoints.own_store_endpoint(at(5), TIMEOUT), Ok(Some(EndpointId(0)))));
+        assert_eq!(endpoints.note_own_key_found(EndpointId(0), at(4)), [], "the key may have been deleted since");
+        assert_eq!(endpoints.note_own_key_found(EndpointId(0), at(5)), [EndpointId(1)]);
+        assert_eq!(agreement(&endpoints), StoreAgreement::Disagreed);
         assert!(endpoints.is_refused(EndpointId(1)) && !endpoints.is_trusted(EndpointId(1)));
     }
 
     #[test]
     fn another_store_counts_until_its_silence_timeout() {
         let mut endpoints = registered(2);
-        endpoints.note_key_missing(at(5), EndpointId(1));
-        endpoints.note_key_shown(EndpointId(0), at(5));
+        endpoints.note_own_key_missing(at(5), EndpointId(1));
+        endpoints.note_own_key_found(EndpointId(0), at(5));
         fail(&mut endpoints, 6, 1);
         fail(&mut endpoints, 11, 1);
-        assert_eq!(endpoints.agreement(at(20), TIMEOUT), Agreement::Disagreed);
-        assert_eq!(endpoints.agreement(at(21), TIMEOUT), Agreement::Agreed);
+        assert_eq!(endpoints.agreement(at(20), TIMEOUT), StoreAgreement::Disagreed);
+        assert_eq!(endpoints.agreement(at(21), TIMEOUT), StoreAgreement::Agreed);
         endpoints.end_silence(EndpointId(1));
-        assert_eq!(endpoints.agreement(at(21), TIMEOUT), Agreement::Disagreed);
+        assert_eq!(endpoints.agreement(at(21), TIMEOUT), StoreAgreement::Disagreed);
     }
 
     #[test]
     fn a_briefly_silent_endpoint_may_still_confirm_the_key() {
         let mut endpoints = registered(2);
-        endpoints.note_key_missing(at(5), EndpointId(1));
+        endpoints.note_own_key_missing(at(5), EndpointId(1));
         fail(&mut endpoints, 5, 0);
-        assert!(matches!(endpoints.confirming_endpoint(at(19), TIMEOUT), Ok(None)));
-        assert!(endpoints.confirming_endpoint(at(20), TIMEOUT).is_err());
+        assert!(matches!(endpoints.own_store_endpoint(at(19), TIMEOUT), Ok(None)));
+        assert!(endpoints.own_store_endpoint(at(20), TIMEOUT).is_err());
     }
 }

@@ -10,7 +10,7 @@ use crate::ids::{ClusterId, EndpointId, Revision};
 use crate::random::Random;
 use crate::time::Instant;
 use membership::EndpointStore;
-pub use membership::{Agreement, NoConfirmingEndpoint};
+pub use membership::{NoOwnStoreEndpoint, StoreAgreement};
 
 /// How often an endpoint that responds is probed. This is often enough for an operator who watches `/status` during an
 /// upgrade, and costs etcd almost nothing.
@@ -134,7 +134,7 @@ impl EndpointPool {
 
     /// The endpoint for the next call. `None` until an endpoint has responded to a probe, and while none can be used.
     pub fn preferred(&self) -> Option<EndpointId> {
-        self.best_from(self.preferred, self.list.len())
+        self.best_endpoint_from(self.preferred, self.list.len())
     }
 
     pub const fn prefer(&mut self, id: EndpointId) {
@@ -143,11 +143,11 @@ impl EndpointPool {
 
     /// The best endpoint other than `id`. Of several equally good ones, the next in the list.
     pub fn other_than(&self, id: EndpointId) -> Option<EndpointId> {
-        self.best_from(id.0 + 1, self.list.len() - 1)
+        self.best_endpoint_from(id.0 + 1, self.list.len() - 1)
     }
 
     /// The best of `count` endpoints from index `first` on. After the end of the list, it continues at the start.
-    fn best_from(&self, first: usize, count: usize) -> Option<EndpointId> {
+    fn best_endpoint_from(&self, first: usize, count: usize) -> Option<EndpointId> {
         let places = (first..first + count).map(|place| place % self.list.len());
         let ranked = places.filter_map(|place| Some((self.list[place].rank()?, EndpointId(place))));
         ranked.min_by_key(|(rank, _)| *rank).map(|(_, id)| id)
