@@ -235,7 +235,7 @@ impl Labeller {
             Role::Follower | Role::Unknown => {
                 self.others.forget();
                 // Services do not route to a pod that is being deleted, so the release of the lock need not wait for
-                // its label. The next leader removes that label before it sets its own.
+                // its label. The next leader removes that label too.
                 if self.applied_role.is_none() && self.own.as_ref().is_some_and(|own| own.pod.ends_by.is_some()) {
                     self.reports.send(KubernetesReport::LabelSet(update.id)).await;
                 }

@@ -314,7 +314,7 @@ pub struct CandidateView {
 impl CandidateView {
     /// The candidate that owns this key in etcd.
     #[must_use]
-    pub fn of_key(key: &CandidateKey) -> Self {
+    pub fn from_key(key: &CandidateKey) -> Self {
         Self {
             identity: key.owner().clone(),
             priority: key.priority(),
@@ -377,7 +377,7 @@ pub struct RecordWait {
 pub struct EndpointView {
     /// The result of the last request to the endpoint.
     pub health: EndpointHealth,
-    /// The server's version, when it has reported it.
+    /// The version of the etcd server at this endpoint, once a probe has shown it.
     pub version: Option<String>,
 }
 

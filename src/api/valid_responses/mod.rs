@@ -63,7 +63,7 @@ struct ResponseState {
     hold_limit: ReleaseHoldLimit,
 }
 
-/// How long a release of the lock waits for [`ReleaseHold`]s to be dropped.
+/// How long a release of the lock waits for the leader port's connections, each of which has a [`ReleaseHold`].
 #[derive(Clone, Copy, Debug)]
 enum ReleaseHoldLimit {
     /// A release will wait this long at most for the `ReleaseHold`s, counted from the next call of `all_expired`.
@@ -156,7 +156,7 @@ impl ValidResponses {
             }
             guard_dropped.await;
         }
-        let holds_end = self.state().start_hold_limit(called_at);
+        let holds_end = self.state().start_release_hold_timer(called_at);
         tokio::select! {
             biased;
             () = self.holds.closed() => {}
@@ -219,7 +219,7 @@ impl ValidResponses {
 
 impl ResponseState {
     /// Starts the time limit for [`ReleaseHold`]s unless it is already running, and returns its end.
-    fn start_hold_limit(&mut self, now: Instant) -> Instant {
+    fn start_release_hold_timer(&mut self, now: Instant) -> Instant {
         let end = match self.hold_limit {
             ReleaseHoldLimit::NotStarted(limit) => now.after(limit),
             ReleaseHoldLimit::EndsAt(end) => end,

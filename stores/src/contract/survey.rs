@@ -113,7 +113,7 @@ impl LockState {
     #[must_use]
     pub fn candidates(&self) -> Vec<CandidateView> {
         match self {
-            Self::Keys(keys) => keys.candidates.iter().map(CandidateView::of_key).collect(),
+            Self::Keys(keys) => keys.candidates.iter().map(CandidateView::from_key).collect(),
             Self::Record { record, holder_has_gone, .. } => CandidateView::in_record(record, !holder_has_gone),
             Self::Missing | Self::MissingAfterFailover(_) => Vec::new(),
         }

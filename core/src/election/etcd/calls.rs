@@ -224,7 +224,7 @@ pub enum Call {
         /// The epoch whose terms could repeat in this store.
         epoch: Epoch,
     },
-    /// Read the lock key and this candidate's candidate key in one transaction, to confirm a keep-alive.
+    /// Confirm a keep-alive: read the lock key, this candidate's key and the blockers in one transaction.
     Confirm,
     /// Release the lock: delete the lock key if it has this `create_revision` and this lease. The revision alone is not
     /// enough, because a wiped store can give the same revision to another candidate's key. The `held` key is deleted

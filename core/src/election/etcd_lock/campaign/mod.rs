@@ -19,8 +19,8 @@ use crate::election::succession::successor_timeout;
 use crate::ids::{LeaseId, Revision, Term};
 use crate::time::{ClockReading, Instant};
 
-/// The heir claims at once. Every other standby waits for a random time between these limits, so that not all claim
-/// together. The minimum is longer than a claim takes on a loaded etcd (p99 12 ms on three members).
+/// The heir goes first. Every other standby waits at least for a random time between these limits, so that not all
+/// claim together. The minimum is longer than a claim takes on a loaded etcd (p99 12 ms on three members).
 const CLAIM_DELAY_MIN: Duration = Duration::from_millis(100);
 const CLAIM_DELAY_MAX: Duration = Duration::from_millis(200);
 /// A lock that stays free for this long is wanted by no other candidate, so a candidate that has resigned may claim it.

@@ -10,7 +10,7 @@ use crate::election::contract::LockUpdate;
 use crate::election::effect::Effect;
 use crate::election::etcd::{Body, Call, CallResult, CandidateKey, EtcdEffect, EtcdEvent, Header, LockKey, Operation};
 use crate::election::etcd_lock::EtcdLock;
-use crate::election::etcd_lock::requests::{DirectPurpose, NoOwnStoreEndpoint, SentRequest, StoreAgreement};
+use crate::election::etcd_lock::requests::{DirectPurpose, OwnStoreUnreachable, SentRequest, StoreAgreement};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::ids::{EndpointId, Revision};
@@ -51,11 +51,11 @@ impl EtcdLock {
             for endpoint in self.endpoints.unchecked() {
                 self.check_store(now, endpoint);
             }
-            if self.endpoints.is_any_store_in_doubt() && !self.direct.has_store_checks() {
+            if self.endpoints.lacks_own_key_anywhere() && !self.direct.has_store_checks() {
                 match self.endpoints.own_store_endpoint(now.boot, timeout) {
                     Ok(Some(own_store_endpoint)) => self.check_store(now, own_store_endpoint),
                     Ok(None) => {}
-                    Err(NoOwnStoreEndpoint) => self.lose_registration(),
+                    Err(OwnStoreUnreachable) => self.lose_registration(),
                 }
             }
         }

@@ -6,10 +6,10 @@
 
 mod announcement;
 mod key_update;
+mod long_line_reads;
 mod observed_line;
 mod order;
 mod own_key;
-mod skipped_reads;
 
 use std::time::Duration;
 
@@ -21,10 +21,10 @@ use crate::election::notice::Notice;
 use crate::ids::{LeaseId, Revision};
 use crate::time::{ClockReading, WallTime};
 pub use announcement::Announcement;
+pub use long_line_reads::SkippableReads;
 pub use observed_line::{Ahead, ObservedLine};
 pub use order::{Rank, candidate_ahead, order_of_claims};
 pub use own_key::{OwnKey, Registration};
-pub use skipped_reads::SkippableReads;
 
 /// How long etcd may take to remove an expired lease. It checks every half second.
 const LEASE_EXPIRY_SLACK: Duration = Duration::from_secs(1);

@@ -48,7 +48,7 @@ impl ObservedLine {
 
     pub fn on_read(&mut self, oldest: &[CandidateKey], total: u64) {
         self.oldest_key = oldest.first().map(|first| (first.identity.clone(), first.create_revision));
-        self.candidates = oldest.iter().map(CandidateView::of_key).collect();
+        self.candidates = oldest.iter().map(CandidateView::from_key).collect();
         self.total = total;
     }
 

@@ -22,7 +22,7 @@ use crate::ids::{EndpointId, OpId};
 use crate::response_time::Timeouts;
 use crate::time::ClockReading;
 pub use direct::{DirectPurpose, DirectRequests};
-pub use endpoints::{EndpointPool, NoOwnStoreEndpoint, StoreAgreement};
+pub use endpoints::{EndpointPool, OwnStoreUnreachable, StoreAgreement};
 pub use open_watches::{WatchPurpose, Watches};
 use pending::RequestSender;
 pub use pending::{PendingRequests, SentRequest};

@@ -38,7 +38,7 @@ pub enum StoreAgreement {
 }
 
 /// No endpoint can show whether this candidate's key still exists.
-pub struct NoOwnStoreEndpoint;
+pub struct OwnStoreUnreachable;
 
 impl EndpointPool {
     fn count(&self, store: EndpointStore) -> usize {
@@ -100,7 +100,7 @@ impl EndpointPool {
         }
     }
 
-    pub fn is_any_store_in_doubt(&self) -> bool {
+    pub fn lacks_own_key_anywhere(&self) -> bool {
         self.list.iter().any(|endpoint| matches!(endpoint.store, EndpointStore::Doubted { .. }))
     }
 
@@ -110,15 +110,15 @@ impl EndpointPool {
         &self,
         now: Instant,
         timeout: Duration,
-    ) -> Result<Option<EndpointId>, NoOwnStoreEndpoint> {
+    ) -> Result<Option<EndpointId>, OwnStoreUnreachable> {
         let mut own = self.ids().filter(|id| self.list[id.0].store == EndpointStore::Own).peekable();
         if own.peek().is_none() {
-            return Err(NoOwnStoreEndpoint);
+            return Err(OwnStoreUnreachable);
         }
         let (responding, silent): (Vec<_>, Vec<_>) = own.partition(|id| self.list[id.0].is_responding());
         match responding.first() {
             Some(id) => Ok(Some(*id)),
-            None if silent.iter().all(|id| self.list[id.0].is_silent_for(now, timeout)) => Err(NoOwnStoreEndpoint),
+            None if silent.iter().all(|id| self.list[id.0].is_silent_for(now, timeout)) => Err(OwnStoreUnreachable),
             None => Ok(None),
         }
     }

@@ -10,7 +10,7 @@ use crate::ids::{ClusterId, EndpointId, Revision};
 use crate::random::Random;
 use crate::time::Instant;
 use membership::EndpointStore;
-pub use membership::{NoOwnStoreEndpoint, StoreAgreement};
+pub use membership::{OwnStoreUnreachable, StoreAgreement};
 
 /// How often an endpoint that responds is probed. This is often enough for an operator who watches `/status` during an
 /// upgrade, and costs etcd almost nothing.
