@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::backoff::Backoff;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// A single failure costs no connection, and a leader gets several new ones before it must step down.
@@ -37,7 +37,7 @@ impl ConnectionFailures {
     pub fn on_failure(&mut self, now: Instant) -> bool {
         self.last = Some(now);
         self.replace_from.get_or_insert_with(|| now.after(self.waits.next_wait()));
-        self.replace_from.take_if(|from| now >= *from && !Protection::NoNewConnection.is_off()).is_some()
+        self.replace_from.take_if(|from| now >= *from && !Sabotage::NoNewConnection.is_on()).is_some()
     }
 
     /// A success between failures changes nothing, because a server may refuse only one kind of request.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::WallTime;
 
 macro_rules! number {
@@ -193,7 +193,7 @@ impl Server {
     /// lost, so the new one is old from the start.
     #[must_use]
     pub fn of_new_record(self) -> Self {
-        if self.timeline == 1 || Protection::MissingRecordIsFree.is_off() { self } else { Self::ONLY }
+        if self.timeline == 1 || Sabotage::MissingRecordIsFree.is_on() { self } else { Self::ONLY }
     }
 }
 

@@ -4,7 +4,7 @@
 
 use crate::election::Recovery;
 use crate::locks::Owner;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// The owner that got the last answer. No other one gets an answer while that one is valid.
@@ -30,7 +30,7 @@ impl ActingOwner {
     /// The state of a process that starts now.
     #[must_use]
     pub fn after(recovery: &Recovery, now: Instant) -> Self {
-        if Protection::NoInheritedOwner.is_off() {
+        if Sabotage::NoInheritedOwner.is_on() {
             return Self::Nobody;
         }
         Self::Unknown { until: recovery.responses_valid_until(now) }
@@ -63,7 +63,7 @@ impl ActingOwner {
     #[must_use]
     pub fn prolong(&mut self, asking: &Owner, now: Instant, end: Instant) -> bool {
         let still_acts = self.is(asking) && self.promised() > Some(now);
-        still_acts && (Protection::NoOwnerDrain.is_off() || self.grant(asking, now, end))
+        still_acts && (Sabotage::NoOwnerDrain.is_on() || self.grant(asking, now, end))
     }
 
     /// `leaving` relies on none of its answers any more.

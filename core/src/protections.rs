@@ -2,7 +2,7 @@
 //!
 //! They work only in builds with the `sabotage` feature, which no release has. Without it every switch is a constant
 //! `false`, and the compiler removes the branch. With it, `BELLWETHER_SABOTAGE=<name>` at the start of the process, or
-//! `Protection::turn_off` in a test, turns one protection off.
+//! `Sabotage::turn_on` in a test, turns one protection off.
 #![cfg_attr(feature = "sabotage", expect(clippy::disallowed_types, reason = "only tests have this switch"))]
 
 #[cfg(feature = "sabotage")]
@@ -10,10 +10,10 @@ use std::cell::Cell;
 
 use strum::{IntoStaticStr, VariantArray};
 
-/// One protection. Each variant says what happens while its protection is off.
+/// The removal of one protection. Each variant says what happens while it is on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case")]
-pub enum Protection {
+pub enum Sabotage {
     /// Answers are computed from the published view alone, without looking at the clock.
     NoRequestCheck,
     /// The safety margin is not subtracted from `until`.
@@ -323,33 +323,33 @@ pub enum Protection {
 // Per thread, so that tests that run in parallel do not affect each other. The program itself runs on one thread.
 #[cfg(feature = "sabotage")]
 thread_local! {
-    static OFF: Cell<Option<Protection>> = const { Cell::new(None) };
+    static ACTIVE: Cell<Option<Sabotage>> = const { Cell::new(None) };
 }
 
-impl Protection {
-    /// The value of `BELLWETHER_SABOTAGE` that turns it off.
+impl Sabotage {
+    /// The value of `BELLWETHER_SABOTAGE` that turns this sabotage on.
     #[must_use]
     pub fn name(self) -> &'static str {
         self.into()
     }
 
-    /// Whether this protection is off. Constant `false` in a release.
+    /// Whether a test has turned this sabotage on. Constant `false` in a release.
     #[cfg(not(feature = "sabotage"))]
     #[must_use]
-    pub const fn is_off(self) -> bool {
+    pub const fn is_on(self) -> bool {
         false
     }
 
-    /// Whether this protection is off.
+    /// Whether a test has turned this sabotage on.
     #[cfg(feature = "sabotage")]
     #[must_use]
-    pub fn is_off(self) -> bool {
-        OFF.get() == Some(self)
+    pub fn is_on(self) -> bool {
+        ACTIVE.get() == Some(self)
     }
 
-    /// Turns one protection off for this thread. `None` turns all of them on again.
+    /// Turns one sabotage on for this thread. `None` restores all protections.
     #[cfg(feature = "sabotage")]
-    pub fn turn_off(which: Option<Self>) {
-        OFF.set(which);
+    pub fn turn_on(which: Option<Self>) {
+        ACTIVE.set(which);
     }
 }

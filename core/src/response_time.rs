@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 use crate::timings::Timings;
 
@@ -16,7 +16,7 @@ pub const OVERTAKEN: &str = ", but a second try got through";
 /// When a request is given up although nothing has overtaken it. With the default timings this is 10 s, and a renewal
 /// that takes longer than 7 s comes too late anyway.
 pub fn response_limit(attempt_timeout: Duration) -> Duration {
-    if Protection::NoLateResponses.is_off() { attempt_timeout } else { attempt_timeout.saturating_mul(4) }
+    if Sabotage::NoLateResponses.is_on() { attempt_timeout } else { attempt_timeout.saturating_mul(4) }
 }
 
 /// How long the last request had to wait. A store that stays slow thus gets no second tries, which would add to its load.

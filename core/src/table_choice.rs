@@ -1,7 +1,7 @@
 //! Which table an election uses, if a database has a table `bellwether` in several schemas, or in none. Each table has
 //! its own leader. The `search_path` cannot decide alone, because it can change between two starts.
 
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 /// A table of Bellwether that exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl TableChoice {
     #[must_use]
     pub fn among(tables: &[FoundTable], used: Option<usize>) -> Self {
         let on_path = tables.iter().position(|table| table.is_on_path);
-        if Protection::TableBySearchPath.is_off() {
+        if Sabotage::TableBySearchPath.is_on() {
             return on_path.map_or(Self::Create, Self::Use);
         }
         let fits = |at: &usize| tables[*at].has_election || tables.iter().all(|table| !table.has_election);

@@ -9,7 +9,7 @@ use crate::api::HttpError;
 use crate::input::{ConfigFault, Faults};
 use crate::leader_port::LeaderPortError;
 #[cfg(feature = "sabotage")]
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{CommandFlags, RunFlags};
 use crate::sidecar::{self, Config, SidecarError};
@@ -154,14 +154,14 @@ pub(super) enum SabotageError {
 pub(super) fn sabotage() -> Result<(), SabotageError> {
     let Some(value) = sabotage_asked_for() else { return Ok(()) };
     let Some(protection) =
-        <Protection as strum::VariantArray>::VARIANTS.iter().copied().find(|protection| protection.name() == value)
+        <Sabotage as strum::VariantArray>::VARIANTS.iter().copied().find(|protection| protection.name() == value)
     else {
         let known: Vec<&str> =
-            <Protection as strum::VariantArray>::VARIANTS.iter().map(|protection| protection.name()).collect();
+            <Sabotage as strum::VariantArray>::VARIANTS.iter().map(|protection| protection.name()).collect();
         return Err(SabotageError::Unknown { value, known });
     };
     super::output::print_error(&format!("BELLWETHER_SABOTAGE={value}: this process is unsafe on purpose\n"));
-    Protection::turn_off(Some(protection));
+    Sabotage::turn_on(Some(protection));
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::pod::PodState;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::WallTime;
 
 /// The maximum difference between the clock of the API server and this one. Machines that use a time server differ by
@@ -16,7 +16,7 @@ const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(5);
 /// this period must not be over. If the pod is not being deleted, for example after a failed liveness probe, only the
 /// sidecar is stopped. Other native sidecars may end later than this one, and debug containers at any time.
 pub(super) fn all_clients_have_ended(pod: &PodState, own: Option<&str>, now: WallTime) -> bool {
-    if Protection::NoAskerCheck.is_off() {
+    if Sabotage::NoAskerCheck.is_on() {
         return true;
     }
     let room = i64::try_from(CLOCK_DIFFERENCE_MAX.as_nanos()).expect("a few seconds");

@@ -35,7 +35,7 @@ pub use self::config::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, P
 use crate::clock;
 use crate::election::{AppHealth, PodCondition};
 use crate::pod::KubernetesReport;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 use health_tracker::HealthTracker;
 use prober::Prober;
@@ -174,7 +174,7 @@ async fn judge(config: &ProbeConfig, prober: &mut Prober, reports: &mpsc::Sender
         if let Err(failure) = &answer {
             debug!(probe = %config.target, "a probe of the application failed: {failure}");
         }
-        let judgement = health_tracker.record_answer(ended, answer.is_ok() || Protection::NoHealthGate.is_off());
+        let judgement = health_tracker.record_answer(ended, answer.is_ok() || Sabotage::NoHealthGate.is_on());
         is_healthy = judgement.map_or(is_healthy, |judgement| judgement == AppHealth::Healthy);
         let cause = answer.as_ref().err().filter(|_| !is_healthy).map(|failure| Arc::from(failure.to_string()));
         if cause.is_some() && cause != reported_cause {
@@ -201,7 +201,7 @@ async fn wait_for_absence(prober: &mut Prober) {
     loop {
         let begun = clock::now().boot;
         match prober.probe().await {
-            Ok(()) | Err(_) if Protection::NoAppWait.is_off() => return,
+            Ok(()) | Err(_) if Sabotage::NoAppWait.is_on() => return,
             Err(failure) if failure.is_not_running() => return,
             Ok(()) | Err(_) => {}
         }

@@ -13,7 +13,7 @@ use super::{AppHealthReport, PodHealthConfig, StopReason};
 use crate::clock;
 use crate::election::AppHealth;
 use crate::pod::{PodState, PodStateWatcher, PodUpdate};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// How long the sidecar waits at its start for the API server to report the pod. After that, the application counts as
@@ -157,7 +157,7 @@ impl PodHealthTracker {
     /// The reports for this moment: only what has changed.
     fn new_reports(&mut self, now: Instant) -> Vec<AppHealthReport> {
         let judgement = match &self.pod {
-            _ if Protection::NoHealthGate.is_off() => PodJudgement::Healthy,
+            _ if Sabotage::NoHealthGate.is_on() => PodJudgement::Healthy,
             Some(pod) => judge(pod, &self.runs, &self.rules, now),
             None if self.uid.is_some() => PodJudgement::Undecided("the pod is being deleted".to_owned()),
             None if now < self.first_report_deadline => {

@@ -16,7 +16,7 @@ use super::ExpiryOperation::Move;
 use super::FailoverOperation::Rewrite;
 use super::{Answer, Call, Capabilities, Claim, Failure, Operation, Subject};
 use crate::ids::{Epoch, Server};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::stores::contract::{Answers, Claims, Releases, alone};
 
 /// A sidecar's later claims are checked this long after them, so that none waits and many share one check.
@@ -75,7 +75,7 @@ impl EpochGuard {
     /// leader does not need that. The connection of `claims` ends with this call.
     pub async fn note_candidate(&self, claims: Arc<dyn Claims>, timeout: Duration) {
         let own = self.epoch();
-        if claims.keeps_epoch_of_leader() || own == Epoch(0) || Protection::NoEpochCheck.is_off() {
+        if claims.keeps_epoch_of_leader() || own == Epoch(0) || Sabotage::NoEpochCheck.is_on() {
             return;
         }
         loop {
@@ -122,7 +122,7 @@ impl EpochGuard {
 
     /// Whether the check must come before this call. Otherwise it orders a later one, if the call needs any.
     fn must_check(&self, call: &Call) -> bool {
-        if !matches!(call.operation, Operation::Claim(..)) || Protection::NoEpochCheck.is_off() {
+        if !matches!(call.operation, Operation::Claim(..)) || Sabotage::NoEpochCheck.is_on() {
             return false;
         }
         let is_later = self.if_behind == IfBehind::Warn && self.has_claimed.load(Ordering::Relaxed);

@@ -9,7 +9,7 @@ use super::report::PodLife;
 use super::revision::TemplateRevision;
 use crate::election::Role;
 use crate::ids::{Epoch, Revision, Term};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::WallTime;
 use crate::timestamps::wall_time;
 
@@ -210,7 +210,7 @@ impl PodMetadata {
     }
 
     fn newer_than(&self, term: Term) -> Option<Term> {
-        self.seen_term.filter(|seen| *seen > term && !Protection::NoTermCheck.is_off())
+        self.seen_term.filter(|seen| *seen > term && !Sabotage::NoTermCheck.is_on())
     }
 
     /// Whether the pod carries the leader's label.
@@ -228,7 +228,7 @@ impl PodMetadata {
             return LabelPlan::Leave;
         }
         let mut metadata = Map::new();
-        if !Protection::NoResourceVersion.is_off() {
+        if !Sabotage::NoResourceVersion.is_on() {
             metadata.insert("resourceVersion".into(), json!(self.resource_version));
         }
         if !changes.is_empty() {

@@ -12,7 +12,7 @@ use super::report::{KubernetesReport, ReportSender};
 use super::revision::TemplateRevision;
 use crate::ids::{Identity, Term};
 use crate::input::check_pod_name;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 
 /// The most pods that `OtherPods::unlabelled` remembers. Only a program that keeps creating pods reaches this limit.
@@ -93,7 +93,7 @@ impl OtherPods {
     /// Removes the leader's label from all other pods, and makes delayed patches of an earlier leader fail. Returns
     /// whether the label had come back on a pod that had already lost it in this term.
     pub(super) async fn remove_labels(&mut self, pods: &mut Pods, term: Term) -> Result<bool, ApiFault> {
-        if Protection::NoStripping.is_off() {
+        if Sabotage::NoStripping.is_on() {
             return Ok(false);
         }
         // The previous leader's pod comes first, because slow calls may leave no time for the others. It comes first
@@ -283,7 +283,7 @@ impl OtherPods {
     pub(super) async fn wait_for_change(&mut self, own_name: &str) -> bool {
         loop {
             let Some(WatchState::Open(watch)) = &mut self.watch_state else {
-                if self.term.is_some() && !Protection::NoStripping.is_off() {
+                if self.term.is_some() && !Sabotage::NoStripping.is_on() {
                     return false;
                 }
                 return std::future::pending().await;

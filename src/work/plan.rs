@@ -6,7 +6,7 @@ use signal_hook::consts::SIGTERM;
 
 use super::config::LAST_SIGTERM_LEAD;
 use super::protocol::Deadline;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// The wall clock is read at least this often, because no timer reports its jumps.
@@ -69,7 +69,7 @@ impl StopPlan {
 
     /// Whether the run must be stopped because its deadline has passed, even without an order.
     pub(super) fn has_expired(&self, now: ClockReading) -> bool {
-        !Protection::NoGuardianDeadline.is_off() && self.deadline.corrected(now).passed(now)
+        !Sabotage::NoGuardianDeadline.is_on() && self.deadline.corrected(now).passed(now)
     }
 
     /// Moves the deadline. A stop that has begun is not taken back.
@@ -157,7 +157,7 @@ impl StopPlan {
     /// lease went on expiring.
     fn must_be_dead(&self, now: ClockReading) -> bool {
         let deadline = self.deadline.corrected(now);
-        !Protection::NoGuardianDeadline.is_off() && deadline.true_time(now) >= deadline.kill_at
+        !Sabotage::NoGuardianDeadline.is_on() && deadline.true_time(now) >= deadline.kill_at
     }
 
     /// When to check the clocks again.

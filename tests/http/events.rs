@@ -13,7 +13,7 @@ use crate::sidecar::{LEAD, Sidecar, advance, jeopardy, leading, pause_after_read
 
 use bellwether::clock;
 #[cfg(feature = "sabotage")]
-use bellwether::protections::Protection;
+use bellwether::protections::Sabotage;
 use bellwether::telemetry::metrics::PushKind;
 use support::eventually;
 
@@ -214,9 +214,9 @@ async fn no_event_of_a_leader_is_sent_after_the_release() -> Result<()> {
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_an_event_composed_too_early_is_sent_after_the_release() -> Result<()> {
-    Protection::turn_off(Some(Protection::StaleEvents));
+    Sabotage::turn_on(Some(Sabotage::StaleEvents));
     let left = sent_after_the_release().await;
-    Protection::turn_off(None);
+    Sabotage::turn_on(None);
     let left = left?;
     assert!(left.contains(r#""leading":true"#), "{left}");
     Ok(())
@@ -250,9 +250,9 @@ async fn an_event_that_expired_before_it_was_written_is_composed_anew() -> Resul
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_without_the_check_an_expired_event_would_be_written() -> Result<()> {
-    Protection::turn_off(Some(Protection::NoRequestCheck));
+    Sabotage::turn_on(Some(Sabotage::NoRequestCheck));
     let told = first_event_after_a_pause(2).await;
-    Protection::turn_off(None);
+    Sabotage::turn_on(None);
     assert_eq!(told?.json()["leading"], true);
     Ok(())
 }

@@ -11,7 +11,7 @@ use crate::client::{Client, get, request, sent_so_far};
 use crate::sidecar::{LEAD, OTHER, Options, Sidecar, advance, leading, pause_after_readings, standby};
 
 #[cfg(feature = "sabotage")]
-use bellwether::protections::Protection;
+use bellwether::protections::Sabotage;
 
 /// Every kind of request whose answer can say that this replica leads.
 pub const REQUESTS: [(Option<Compat>, &str); 11] = [
@@ -130,11 +130,11 @@ async fn once_until_has_passed_no_answer_names_this_replica() -> Result<()> {
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_without_the_check_per_request_a_lead_would_not_end() -> Result<()> {
-    Protection::turn_off(Some(Protection::NoRequestCheck));
+    Sabotage::turn_on(Some(Sabotage::NoRequestCheck));
     for (compat, path) in REQUESTS {
         assert!(names_this_replica(&answer_after_the_lead(compat, path).await?), "{compat:?} {path}");
     }
-    Protection::turn_off(None);
+    Sabotage::turn_on(None);
     Ok(())
 }
 
@@ -160,11 +160,11 @@ async fn an_answer_that_expired_before_it_was_written_is_not_written() -> Result
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_without_the_check_an_expired_answer_would_be_written() -> Result<()> {
-    Protection::turn_off(Some(Protection::NoRequestCheck));
+    Sabotage::turn_on(Some(Sabotage::NoRequestCheck));
     for (compat, path) in REQUESTS {
         let heard = received_after_a_pause(compat, path).await?;
         assert!(heard.starts_with("HTTP/1.1 200") && names_this_replica(&heard), "{compat:?} {path}: {heard}");
     }
-    Protection::turn_off(None);
+    Sabotage::turn_on(None);
     Ok(())
 }

@@ -11,7 +11,7 @@ use super::readiness::Readiness;
 use super::reason::Reason;
 use super::succession::{HandoverRefusal, Standby, Successor};
 use crate::ids::{DeputyId, Identity, Priority, Revision, Term};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{Instant, Until};
 
 /// What leadership wants from the lock.
@@ -197,7 +197,7 @@ impl LeaderDeadlines {
     /// apply while there is a deputy's promise, because the promise shows that the leader is not cut off.
     pub(super) fn earliest(&self) -> Until {
         match self.promised {
-            Some(promised) if Protection::PromiseAlone.is_off() => promised,
+            Some(promised) if Sabotage::PromiseAlone.is_on() => promised,
             Some(promised) => self.until.and(promised),
             None => self.reconnect_by.map_or(self.until, |bound| self.until.at_most(bound)),
         }

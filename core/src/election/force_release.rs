@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::etcd::{Call, CandidateKey, LockKey};
 use super::record::{RecordCreation, RecordKind, RecordWrite, SharedRecord};
 use crate::ids::{LeaseId, Server};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, WallTime};
 
 /// etcd rounds a remaining TTL down to whole seconds.
@@ -142,7 +142,7 @@ impl RenewalWatch {
     /// The watch begins with its first read.
     #[must_use]
     pub fn new(asserted: BlockingLock, renewal_interval: Duration) -> Self {
-        let lasts = if Protection::NoRenewalWatch.is_off() { Duration::ZERO } else { watch_time(renewal_interval) };
+        let lasts = if Sabotage::NoRenewalWatch.is_on() { Duration::ZERO } else { watch_time(renewal_interval) };
         Self { last_remaining: asserted.remaining_ttl(), asserted, lasts, began: None }
     }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 /// How much longer than a ready pod a pod that is not ready waits before it claims. In this time the ready ones have had
 /// their turns, also if the first of them has died. It is shorter than the time after which a leader that has resigned
@@ -58,7 +58,7 @@ impl Readiness {
     /// The lower number claims first. A candidate that says nothing counts as ready, so that it keeps its turn.
     pub(super) fn turn(self) -> u8 {
         match self {
-            Self::NotReady if !Protection::NoReadyOrder.is_off() => 1,
+            Self::NotReady if !Sabotage::NoReadyOrder.is_on() => 1,
             Self::Unknown | Self::Ready | Self::NotReady => 0,
             Self::OfJob => 2,
         }

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use super::readiness::Readiness;
 use crate::ids::{Identity, Priority, Term};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::response_time::ResponseTime;
 
 /// How long the other candidates leave a free lock to the successor. A claim takes milliseconds, so after this time the
 /// successor has most likely died.
 pub(super) fn successor_timeout() -> Duration {
-    if Protection::NoSuccessorWait.is_off() { Duration::ZERO } else { Duration::from_secs(1) }
+    if Sabotage::NoSuccessorWait.is_on() { Duration::ZERO } else { Duration::from_secs(1) }
 }
 
 /// How long a leader tries to find out whether a candidate can lead. A standby without a watch reads once a second.

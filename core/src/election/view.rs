@@ -13,7 +13,7 @@ use super::record::SharedRecord;
 use super::succession::HandoverAnswer;
 use super::term_end::{Leaderless, TermEnd};
 use crate::ids::{Address, Epoch, Identity, Priority, Term};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, Until, WallTime};
 use crate::workers::Worker;
 
@@ -138,7 +138,7 @@ impl View {
     /// was late or the process was frozen.
     #[must_use]
     pub fn leads(&self, now: ClockReading) -> bool {
-        self.lead.is_some_and(|lead| Protection::NoRequestCheck.is_off() || !lead.until.passed(now))
+        self.lead.is_some_and(|lead| Sabotage::NoRequestCheck.is_on() || !lead.until.passed(now))
     }
 
     /// Whether the election's work is being done, as far as this candidate knows without a request.

@@ -11,7 +11,7 @@ use super::capabilities::Capabilities;
 use super::ids::{GroupName, LockName, Process, SessionId, Slot, Space};
 use super::member_records::{Mark, Note};
 use crate::ids::{Epoch, Identity, RaftTerm, Revision, Server};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Lookup, Stored, Version};
 use crate::time::WallTime;
 
@@ -164,7 +164,7 @@ impl SessionRecord {
     /// Clocks differ, so this is only a reason to watch the session, or to tell people.
     /// A renewal in the far future shows a wrong clock, and so says as little as an old one.
     pub fn looks_old(&self, now: WallTime) -> bool {
-        if Protection::NoStoreClock.is_off() {
+        if Sabotage::NoStoreClock.is_on() {
             return self.has_gone || now.since(self.renewed) > self.lease;
         }
         self.has_gone || self.age.unwrap_or_else(|| now.distance(self.renewed)) > self.lease

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::calls::Answer;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -24,7 +24,7 @@ impl DeletionWait {
 
     pub(super) fn note_leases(&mut self, answer: &Answer) {
         let longest = match answer {
-            _ if Protection::OwnLeaseAfterDeletion.is_off() => None,
+            _ if Sabotage::OwnLeaseAfterDeletion.is_on() => None,
             Answer::Claims(claims) => claims.iter().filter_map(|(_, claim)| claim.content.by.lease).max(),
             Answer::Sessions(sessions) => sessions.iter().map(|(_, session)| session.content.lease).max(),
             Answer::Server(found) => found.stored.as_ref().map(|record| record.content.longest_lease),
@@ -44,7 +44,7 @@ impl DeletionWait {
 
     /// Returns how long it lasts.
     pub(super) fn begin(&mut self, now: Instant) -> Duration {
-        let wait = if Protection::NoDeletionWait.is_off() { Duration::ZERO } else { self.longest_lease };
+        let wait = if Sabotage::NoDeletionWait.is_on() { Duration::ZERO } else { self.longest_lease };
         self.until = now.after(wait);
         wait
     }

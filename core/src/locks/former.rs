@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::calls::ExpiryOperation::{Confirm, KeepAlive};
 use super::calls::{Answer, Failure, Operation};
 use super::ids::SessionId;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::Version;
 use crate::time::{Instant, Until};
 
@@ -81,7 +81,7 @@ impl FormerSessions {
         let is_missing = *result == Ok(Answer::Conflict);
         former.kept_alive = sent;
         former.is_doubted =
-            is_missing && matches!(operation, Operation::Expiry(KeepAlive(_))) && !Protection::NoEndConfirm.is_off();
+            is_missing && matches!(operation, Operation::Expiry(KeepAlive(_))) && !Sabotage::NoEndConfirm.is_on();
         let is_given_up = now >= former.since.after(MOVE_TIME_MAX).max(former.until.boot());
         // If a revoke has failed, the lease expires by itself.
         let has_ended =

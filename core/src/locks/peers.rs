@@ -9,7 +9,7 @@ use super::calls::PeerOperation::ReadSession;
 use super::calls::{Answer, Failure, Operation, SessionRecord};
 use super::ids::{SessionId, Slot};
 use crate::ids::Identity;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Stored, Version};
 use crate::time::{ClockReading, Instant};
 use crate::timings::Timings;
@@ -157,7 +157,7 @@ impl Peers {
                 Some((_, stored)) => {
                     stays |= peer.observe(now, own, stored);
                     let is_expired = peer.seen.as_ref().is_some_and(|seen| seen.state == SeenState::Expired);
-                    change.has_ended = is_expired && Protection::NoSessionEnd.is_off();
+                    change.has_ended = is_expired && Sabotage::NoSessionEnd.is_on();
                 }
                 None => change.has_ended = true,
             },
@@ -182,7 +182,7 @@ impl Peer {
         own: &Timings,
         Stored { version, content }: Stored<SessionRecord>,
     ) -> bool {
-        let wait = if content.has_gone || Protection::NoSessionWait.is_off() { Duration::ZERO } else { content.lease };
+        let wait = if content.has_gone || Sabotage::NoSessionWait.is_on() { Duration::ZERO } else { content.lease };
         let first = if content.looks_old(now.wall) { SeenState::LooksOld } else { SeenState::Alive };
         let (expires, state, is_renewed) = match self.seen.take() {
             None => (now.boot.after(wait), first, false),

@@ -12,7 +12,7 @@ use super::calls::FailoverOperation::{ReadServer, WriteServer};
 use super::calls::{Operation, Raise, ServerRecord};
 use super::messages::LockSettings;
 use crate::ids::{Revision, Server};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Lookup, Stored, Version};
 use crate::time::Instant;
 
@@ -85,18 +85,18 @@ impl KnownServer {
     pub(super) fn opens_at(&self, lease: Duration) -> Option<Instant> {
         let Self::Read(view) = self else { return None };
         let open_on = view.record().map_or(view.found.server.of_new_record(), |record| record.open_on);
-        let longest = view.record().filter(|_| !Protection::NoLongestLease.is_off()).map(|it| it.longest_lease);
+        let longest = view.record().filter(|_| !Sabotage::NoLongestLease.is_on()).map(|it| it.longest_lease);
         // A record that was created after a promotion may stand in the place of a lost one.
-        let of_lost = (open_on == Server::ONLY && !Protection::NoFirstLease.is_off()).then_some(FIRST_LEASE);
+        let of_lost = (open_on == Server::ONLY && !Sabotage::NoFirstLease.is_on()).then_some(FIRST_LEASE);
         let wait = longest.into_iter().chain(of_lost).fold(lease, Duration::max);
-        let wait = if Protection::NoServerWait.is_off() { Duration::ZERO } else { wait };
+        let wait = if Sabotage::NoServerWait.is_on() { Duration::ZERO } else { wait };
         (open_on != view.found.server).then(|| view.since.after(wait))
     }
 
     /// The raise that limits a session with this lease, if there is one.
     pub(super) fn limit(&self, now: Instant, lease: Duration) -> Option<Raise> {
         let Self::Read(view) = self else { return None };
-        view.raise(now).filter(|raise| raise.from < lease && !Protection::NoShortestLease.is_off())
+        view.raise(now).filter(|raise| raise.from < lease && !Sabotage::NoShortestLease.is_on())
     }
 
     pub(super) fn witness(&self) -> Option<Witness> {

@@ -17,7 +17,7 @@ use super::ids::SessionId;
 use super::messages::LockSettings;
 use super::server::{KnownServer, Witness};
 use crate::ids::RaftTerm;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Lookup, Version};
 use crate::time::{ClockReading, Instant, Until};
 use crate::timings::Timings;
@@ -213,7 +213,7 @@ impl Session {
         }
         // Until its replacement exists, only a former session can show a deletion.
         let is_replacing = self.open.is_none() && need == Need::Session;
-        let are_needed = is_replacing || (is_moving && !Protection::RevokeBeforeMove.is_off());
+        let are_needed = is_replacing || (is_moving && !Sabotage::RevokeBeforeMove.is_on());
         let for_formers = self.formers.next_call(settings.timings.keepalive_interval(), are_needed);
         // If both are due, the call that can give a right goes first.
         self.next_for_right(now, settings, need).into_iter().chain(for_formers).min_by_key(|(at, _)| now.boot.max(*at))
@@ -399,8 +399,8 @@ impl OpenSession {
         now: ClockReading,
         Rules { lease, timings, .. }: Rules,
     ) -> Self {
-        let sent = if Protection::LatestSend.is_off() { now } else { sent };
-        let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { timings.safety_margin() };
+        let sent = if Sabotage::LatestSend.is_on() { now } else { sent };
+        let margin = if Sabotage::NoMargin.is_on() { Duration::ZERO } else { timings.safety_margin() };
         let until = Until::from_renewal(sent, lease, margin);
         // No answer outlasts the right. An owner needs a part of each answer to stop its work, and cannot tell a late
         // renewal from an outage.
@@ -440,12 +440,12 @@ impl OpenSession {
         answer: Answer,
     ) -> Fate {
         let renewed = |version, sent| Self::renewed(self.id, version, self.granted_in, sent, now, *rules);
-        let counts_in = |raft_term| self.granted_in == Some(raft_term) || Protection::NoSessionMove.is_off();
+        let counts_in = |raft_term| self.granted_in == Some(raft_term) || Sabotage::NoSessionMove.is_on();
         let missing = if self.until.passed(now) { Fate::Ended } else { Fate::Deleted };
         match (answer, self.step) {
             (Answer::Written(version), _) => *self = renewed(version, sent),
             (Answer::Alive(confirmed), Step::Confirm { sent, raft_term }) => {
-                let confirmed = if Protection::NoRaftTermCheck.is_off() { raft_term } else { confirmed };
+                let confirmed = if Sabotage::NoRaftTermCheck.is_on() { raft_term } else { confirmed };
                 if !counts_in(confirmed) {
                     return Fate::OtherRaftTerm;
                 }
@@ -458,7 +458,7 @@ impl OpenSession {
             (Answer::Alive(raft_term), Step::ConfirmEnd) if !counts_in(raft_term) => return Fate::OtherRaftTerm,
             // The pause keeps the two calls from repeating as fast as etcd answers.
             (Answer::Alive(_), Step::ConfirmEnd) => self.step = Step::Renew(now.boot.after(EXPIRED_PAUSE)),
-            (Answer::Alive(raft_term), _) if Protection::NoConfirm.is_off() && counts_in(raft_term) => {
+            (Answer::Alive(raft_term), _) if Sabotage::NoConfirm.is_on() && counts_in(raft_term) => {
                 *self = renewed(self.version.clone(), sent);
             }
             (Answer::Alive(raft_term), _) => self.step = Step::Confirm { sent, raft_term },
@@ -468,7 +468,7 @@ impl OpenSession {
             }
             // Its lease lives.
             (Answer::Conflict, Step::Confirm { .. }) => return Fate::Deleted,
-            (Answer::Conflict, Step::Renew(_)) if rules.store.ends_sessions() && !Protection::NoEndConfirm.is_off() => {
+            (Answer::Conflict, Step::Renew(_)) if rules.store.ends_sessions() && !Sabotage::NoEndConfirm.is_on() => {
                 self.step = Step::ConfirmEnd;
             }
             (Answer::Conflict, _) if rules.store.ends_sessions() => return missing,

@@ -11,7 +11,7 @@ use super::calls::Operation;
 use super::calls::PeerOperation::ListSessions;
 use super::ids::SessionId;
 use super::messages::LockSettings;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// A process that ends sooner sends no sweep. It could not see a session for a whole lease anyway.
@@ -68,7 +68,7 @@ impl Upkeep {
         holds: bool,
         sweeps: bool,
     ) -> Option<(Instant, Operation)> {
-        let audits = (holds || !Protection::NoIdleAudit.is_off()) && !Protection::NoAudit.is_off();
+        let audits = (holds || !Sabotage::NoIdleAudit.is_on()) && !Sabotage::NoAudit.is_on();
         let audit = audits.then_some((self.audit_at, Operation::ListOwn(me)));
         let sweep = sweeps.then(|| match &self.listed {
             None => (self.sweep_at, Operation::Peer(ListSessions)),

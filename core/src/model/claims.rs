@@ -12,7 +12,7 @@ use crate::locks::{
     Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Raise, SLOTS_MAX, ServerRecord, SessionId,
     SessionRecord, Slot, Space, WatchReport,
 };
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Lookup, Stored, Version};
 use crate::time::Instant;
 
@@ -198,7 +198,7 @@ impl ClaimStore {
     }
 
     fn claim(&mut self, slot: &Slot, by: &Claimant) -> Option<Answer> {
-        let is_checked = self.kind != StoreKind::Lease && !Protection::ClaimWithoutSession.is_off();
+        let is_checked = self.kind != StoreKind::Lease && !Sabotage::ClaimWithoutSession.is_on();
         if is_checked && !self.sessions.contains_key(&by.session) {
             return (self.kind != StoreKind::Etcd).then_some(Answer::NoSession);
         }
@@ -226,7 +226,7 @@ impl ClaimStore {
 
     fn rewrite(&mut self, slot: &Slot, replaced: Option<&Version>, claim: &Claim) -> Option<Answer> {
         let is_in_time = self.server_record.as_ref()?.content.open_on != self.server;
-        let may_write = is_in_time || Protection::RewriteOnOpenServer.is_off();
+        let may_write = is_in_time || Sabotage::RewriteOnOpenServer.is_on();
         (may_write && version_of(self.claims.get(slot)) == replaced)
             .then(|| Answer::Written(self.write_claim(slot, claim.clone())))
     }

@@ -9,7 +9,7 @@ use super::history::JOBS_MAX;
 use super::job::{JobName, RunId};
 use super::record::{JobRecord, RunState};
 use crate::ids::Server;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Lookup, Stored};
 use crate::time::Instant;
 
@@ -66,7 +66,7 @@ impl Failovers {
             }
         }
         // A missing record stays missing: someone may have removed it on purpose.
-        let lost = answer.lost.as_ref().filter(|_| !Protection::NoLostWrites.is_off());
+        let lost = answer.lost.as_ref().filter(|_| !Sabotage::NoLostWrites.is_on());
         let record = answer.found.stored.as_ref().map(|stored| lost.unwrap_or(stored).content.clone());
         // The store limits the number of jobs. There can be more here only if some were removed there.
         if self.jobs.len() >= JOBS_MAX {
@@ -98,7 +98,7 @@ impl Failovers {
         };
         let goes_on = answer.newest().is_some_and(|last| last.run == new.run);
         let since = if answer.is_old() { self.disturbed_at } else { answer.waits_since };
-        !goes_on && since.is_some_and(|at| now.since(at) < keep_alive.ttl()) && !Protection::NoFailoverWait.is_off()
+        !goes_on && since.is_some_and(|at| now.since(at) < keep_alive.ttl()) && !Sabotage::NoFailoverWait.is_on()
     }
 }
 

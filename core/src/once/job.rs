@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::ids::Identity;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::WallTime;
 use crate::timings::{LEASE_TTL_MAX, LEASE_TTL_MIN};
 
@@ -284,7 +284,7 @@ impl StartRequest {
     pub fn scheduled(run: RunId, [previous, slot, next]: [WallTime; 3]) -> Self {
         let gap = slot.since(previous).min(next.since(slot));
         let start = Self::every(run, JobInterval(gap.clamp(INTERVAL_MIN, INTERVAL_MAX)));
-        if Protection::NoSchedule.is_off() {
+        if Sabotage::NoSchedule.is_on() {
             return start;
         }
         Self { slot: Some(slot), neighbours: Some(Neighbours { previous, next }), ..start }

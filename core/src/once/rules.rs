@@ -8,7 +8,7 @@ use super::job::{KeepAlive, RunId, SAME_TIME_WITHIN, StartRequest};
 use super::record::{JobRecord, RunState, STARTS_MAX};
 use super::trouble::{Report, Trouble};
 use crate::ids::Identity;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::WallTime;
 
 /// The shortest time between two requests to the store.
@@ -197,7 +197,7 @@ impl Question<'_> {
             RunState::Running { keep_alive, .. } if !self.is_lost(keep_alive) => {
                 let stands_by = may_take_over && keep_alive.take_over;
                 // A retry follows a process that has just died, whose last renewal is still fresh.
-                let watches = ask.retry_failed && !Protection::NoRetryWatch.is_off();
+                let watches = ask.retry_failed && !Sabotage::NoRetryWatch.is_on();
                 let is_alive = if watches { self.seen.changed_while_watched } else { self.seems_alive() };
                 let is_in_doubt = !is_alive && last.trouble() != Some(Trouble::Lost);
                 return StartVerdict::NotYours(if stands_by || is_in_doubt {
@@ -259,7 +259,7 @@ impl Question<'_> {
         // Both schedules must have a time in between, or a change of the schedule would look like a missed run.
         let is_missed = ask.neighbours.is_some_and(|mine| mine.previous.since(settled) >= SAME_TIME_WITHIN)
             && last.neighbours.is_some_and(|its| its.next < slot);
-        ((trouble.is_some() || is_missed) && !Protection::NoRunReport.is_off()).then(|| Report {
+        ((trouble.is_some() || is_missed) && !Sabotage::NoRunReport.is_on()).then(|| Report {
             to: ask.run,
             at: self.now,
             slot: last.slot,
@@ -273,7 +273,7 @@ impl Question<'_> {
     /// Whether the run is lost. Its machine stops the command when it could not renew the run for the TTL, counted from
     /// the sending of the last renewal. That was before this process first read the record.
     fn is_lost(&self, keep_alive: KeepAlive) -> bool {
-        Protection::NoRunWait.is_off() || self.seen.unchanged_for >= keep_alive.ttl()
+        Sabotage::NoRunWait.is_on() || self.seen.unchanged_for >= keep_alive.ttl()
     }
 
     /// This is enough to refuse a start without waiting for the next renewal.

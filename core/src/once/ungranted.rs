@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::history::JOBS_MAX;
 use super::job::{JobName, RunId, StartRequest};
 use super::record::{JobRecord, RunState};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 /// The writes of one job that are remembered: enough for several starts whose writes overlap. A forgotten run counts as lost.
 const WRITES_MAX: usize = 16;
@@ -57,7 +57,7 @@ impl Ungranted {
     }
 
     pub(super) fn note_grant(&mut self, job: &JobName) {
-        if !Protection::GrantedRunIsFree.is_off() {
+        if !Sabotage::GrantedRunIsFree.is_on() {
             self.writes.remove(job);
         }
     }
@@ -104,7 +104,7 @@ impl Ungranted {
         });
         is_entitled
             && !self.waiting.iter().any(|it| (&it.0, it.1) == (job, record.run))
-            && !Protection::NoUngrantedRuns.is_off()
+            && !Sabotage::NoUngrantedRuns.is_on()
     }
 
     /// Also moves the write to the back, so that failing writes do not displace the one that the store has.

@@ -7,7 +7,7 @@ use bellwether_core::election::{Event, NotLeading, Notice};
 use bellwether_core::ids::{Epoch, Identity, Revision};
 use bellwether_core::model::OperatorAction;
 #[cfg(feature = "sabotage")]
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 
 use crate::scene::{CLAIM_DELAY_MAX, CandidateTest, K, ME, NANO, RIVAL, RIVAL_LEASE, T, V};
 
@@ -52,9 +52,9 @@ fn the_heir_waits_for_the_lease_of_a_leader_that_does_not_react() {
 #[test]
 fn control_without_one_of_the_rules_it_claims_at_once() {
     for (off, action) in
-        [(Protection::NoHeldWait, OperatorAction::DeleteLock), (Protection::NoOwnKeyWait, OperatorAction::DeletePrefix)]
+        [(Sabotage::NoHeldWait, OperatorAction::DeleteLock), (Sabotage::NoOwnKeyWait, OperatorAction::DeletePrefix)]
     {
-        Protection::turn_off(Some(off));
+        Sabotage::turn_on(Some(off));
         assert!(!waits_for_the_lease_after(&action), "{off:?}");
     }
 }
@@ -201,7 +201,7 @@ fn a_leader_without_its_key_keeps_the_others_out_until_its_answers_have_expired(
 #[cfg(feature = "sabotage")]
 #[test]
 fn control_without_that_rule_it_lets_them_in_at_once() {
-    Protection::turn_off(Some(Protection::HeldDeletedAtOnce));
+    Sabotage::turn_on(Some(Sabotage::HeldDeletedAtOnce));
     assert!(!keeps_held_for_its_answers());
 }
 

@@ -9,7 +9,7 @@ use bellwether_core::election::etcd::{
 use bellwether_core::election::{Event, LockKind, Notice, PublicState, Recovery, Settings};
 use bellwether_core::ids::{EndpointId, Identity, LeaseId, RaftTerm, Revision};
 #[cfg(feature = "sabotage")]
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 use bellwether_core::timings::{Timings, TimingsRequest};
 
 use crate::recovery::{SOON, life};
@@ -74,7 +74,7 @@ fn a_leader_keeps_its_term_and_its_key_when_a_former_etcd_leader_revokes_its_lea
 #[cfg(feature = "sabotage")]
 #[test]
 fn control_without_the_move_it_leads_without_its_key() {
-    Protection::turn_off(Some(Protection::NoLeaseMove));
+    Sabotage::turn_on(Some(Sabotage::NoLeaseMove));
     assert!(!outlasts_a_stale_revoke());
 }
 

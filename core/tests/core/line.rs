@@ -6,7 +6,7 @@ use bellwether_core::election::etcd::{CANDIDATES_LISTED_MAX, Call, CallErrorKind
 use bellwether_core::election::{Event, PublicState, Settings};
 use bellwether_core::ids::{Identity, LeaseId, PodRevision};
 #[cfg(feature = "sabotage")]
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 
 use crate::scene::{
     CLAIM_DELAY_MAX, CandidateTest, ME, Pending, RIVAL, RIVAL_LEASE, T, bare, candidate_lease, candidate_name,
@@ -142,11 +142,11 @@ fn a_candidate_that_rejoins_the_line_is_not_taken_for_a_new_pod() {
 #[cfg(feature = "sabotage")]
 #[test]
 fn without_the_order_of_revisions_the_first_to_register_claims_first() {
-    Protection::turn_off(Some(Protection::NoRevisionOrder));
+    Sabotage::turn_on(Some(Sabotage::NoRevisionOrder));
     let mut scene = behind(1, NEW);
     scene.rival_dies();
     assert!(!scene.is_pending(Operation::Claim));
-    Protection::turn_off(None);
+    Sabotage::turn_on(None);
 }
 
 #[test]

@@ -218,8 +218,8 @@ fn the_view_shows_a_second_lock_before_the_check_and_while_the_leader_stands_dow
 #[cfg(feature = "sabotage")]
 #[test]
 fn control_without_that_the_state_hides_a_second_lock() {
-    use bellwether_core::protections::Protection;
-    Protection::turn_off(Some(Protection::HiddenSecondLock));
+    use bellwether_core::protections::Sabotage;
+    Sabotage::turn_on(Some(Sabotage::HiddenSecondLock));
     assert_eq!(second_locks(), [None, None, None]);
 }
 

@@ -15,7 +15,7 @@ use bellwether_core::time::Instant;
 use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 #[cfg(feature = "sabotage")]
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 
 use crate::scene::{CandidateTest, ME, Pending, RIVAL, RIVAL_LEASE, V};
 use crate::work::G;
@@ -408,9 +408,9 @@ fn operators_clocks_and_restores_leave_nobody_stuck_or_in_a_hot_loop() {
 #[cfg(feature = "sabotage")]
 #[test]
 fn without_waiting_for_the_work_some_process_releases_the_lock_while_it_runs() {
-    Protection::turn_off(Some(Protection::NoWorkWait));
+    Sabotage::turn_on(Some(Sabotage::NoWorkWait));
     let broken = broken(1..WALKS, false);
-    Protection::turn_off(None);
+    Sabotage::turn_on(None);
     assert!(broken.iter().any(|(_, words)| words.contains("under work")), "{broken:#?}");
 }
 

@@ -9,7 +9,7 @@ use bellwether_core::election::{
 };
 use bellwether_core::ids::{ClusterId, EndpointId, Epoch, Identity, Nonce};
 #[cfg(feature = "sabotage")]
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 use bellwether_core::timings::{Timings, TimingsRequest};
 
 use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, V, bare, lease_of};
@@ -246,9 +246,9 @@ fn resuming_without_answer_validity_causes_no_hot_loop() {
 fn without_the_nonce_two_processes_would_lead_by_one_lease() {
     let (mut scene, saved) = leader();
     another_process_resumes(&mut scene, &saved);
-    Protection::turn_off(Some(Protection::NoNonceCheck));
+    Sabotage::turn_on(Some(Sabotage::NoNonceCheck));
     scene.live(K * 2);
-    Protection::turn_off(None);
+    Sabotage::turn_on(None);
     assert!(scene.leads());
 }
 

@@ -7,7 +7,7 @@ use bellwether_core::election::etcd::Operation;
 use bellwether_core::election::{Effect, Event, LockKind, NotLeading, PublicState, Reason, Settings};
 use bellwether_core::ids::{Identity, OpId};
 #[cfg(feature = "sabotage")]
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 use bellwether_core::time::Instant;
 use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 use bellwether_core::workers::{Worker, WorkerLoss};
@@ -144,11 +144,11 @@ fn the_lock_is_released_only_after_the_work_has_ended() {
 fn without_waiting_for_the_work_the_lock_would_be_free_while_it_runs() {
     let mut scene = leader();
     started(&mut scene);
-    Protection::turn_off(Some(Protection::NoWorkWait));
+    Sabotage::turn_on(Some(Sabotage::NoWorkWait));
     scene.event(Event::Stop);
     scene.settle_answers();
     let left = scene.leaves();
-    Protection::turn_off(None);
+    Sabotage::turn_on(None);
     assert!(left);
 }
 

@@ -39,7 +39,7 @@ use tokio::time::timeout;
 
 use super::event_source::{Events, Outgoing};
 use super::watched::WatchedStream;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 /// JSON logs show this name and users filter by it, so it does not follow the path of the module.
 const LOG_TARGET: &str = "bellwether::api::events";
@@ -110,7 +110,7 @@ impl Events {
                 return Poll::Ready(Ok(WriteOutcome::NothingToSend));
             };
             let Outgoing { bytes, sent, version, term } = outgoing;
-            io.connection().set_leading_term(term.filter(|_| !Protection::StaleEvents.is_off()));
+            io.connection().set_leading_term(term.filter(|_| !Sabotage::StaleEvents.is_on()));
             let left = match Pin::new(&mut *io).poll_write(cx, &bytes[sent..]) {
                 Poll::Ready(Ok(0)) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 Poll::Ready(Ok(left)) => left,
@@ -121,7 +121,7 @@ impl Events {
                 }
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 Poll::Pending => {
-                    if sent > 0 || Protection::StaleEvents.is_off() {
+                    if sent > 0 || Sabotage::StaleEvents.is_on() {
                         self.outgoing = Some(Outgoing { bytes, sent, version, term });
                     }
                     return Poll::Pending;

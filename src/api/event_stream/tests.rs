@@ -167,8 +167,8 @@ async fn control_without_the_check_the_rest_is_sent() {
     let mut half = PartlySentEvent::new().await;
     half.view.send_replace(test_view(false));
     half.read().await;
-    Protection::turn_off(Some(Protection::StaleEvents));
+    Sabotage::turn_on(Some(Sabotage::StaleEvents));
     let written = half.write();
-    Protection::turn_off(None);
+    Sabotage::turn_on(None);
     assert!(!matches!(written, Poll::Ready(Err(_))), "the stream is still open");
 }

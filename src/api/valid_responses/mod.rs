@@ -63,7 +63,7 @@ struct ResponseState {
     hold_limit: ReleaseHoldLimit,
 }
 
-/// How long a release of the lock waits for the leader port's connections, each of which has a [`ReleaseHold`].
+/// How long a release of the lock waits for the leader port, whose traffic in flight has [`ReleaseHold`]s.
 #[derive(Clone, Copy, Debug)]
 enum ReleaseHoldLimit {
     /// A release will wait this long at most for the `ReleaseHold`s, counted from the next call of `all_expired`.

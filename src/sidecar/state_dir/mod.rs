@@ -42,7 +42,7 @@ use crate::driver::ElectionConfig;
 use crate::election::{Participation, Recovery, SavedState};
 use crate::ids::Term;
 use crate::input::HumanDuration;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 mod decision;
 mod folder;
@@ -323,7 +323,7 @@ async fn take_lock(folder: &OpenFolder, patience: Duration) -> Result<LockFile, 
         let taken =
             lock.try_take().map_err(|error| StateDirError::NoLocks { folder: folder.path().to_owned(), error })?;
         // If the lock file was replaced in the folder, a lock on the old file locks nothing.
-        if (taken && folder.still_has(&lock)) || Protection::NoStateLock.is_off() {
+        if (taken && folder.still_has(&lock)) || Sabotage::NoStateLock.is_on() {
             return Ok(lock);
         }
         if clock::now().boot >= deadline {

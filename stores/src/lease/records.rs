@@ -17,7 +17,7 @@ use crate::election::{Holder, RecordSpec};
 use crate::ids::{Revision, Uid};
 use crate::kubernetes::ATTEMPT_TIMEOUT;
 use crate::once::JobName;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Lookup, Stored, Version};
 use crate::timestamps::timestamp;
 
@@ -144,7 +144,7 @@ impl RecordLeases {
         let written = if object.metadata.resource_version.is_none() {
             self.leases.create(&object).await?
         } else {
-            object.metadata.resource_version.take_if(|_| Protection::NoRunCompare.is_off());
+            object.metadata.resource_version.take_if(|_| Sabotage::NoRunCompare.is_on());
             self.leases.replace(&object).await?
         };
         let mut known = self.known();

@@ -4,7 +4,7 @@ use std::fmt::{self, Debug};
 use std::hash::Hash;
 use std::sync::Mutex;
 
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 use simulation::turn_off;
 use stateright::{Checker, Model as _, Property};
 
@@ -16,10 +16,10 @@ pub trait Bound {
     fn name(&self) -> &'static str;
 
     /// Without any one of these protections, the search must find a violation of safety.
-    fn controls(&self) -> &'static [Protection];
+    fn controls(&self) -> &'static [Sabotage];
 
     /// Visits all states, on one core. `control` is the protection to turn off.
-    fn search(&'static self, control: Option<Protection>) -> Findings;
+    fn search(&'static self, control: Option<Sabotage>) -> Findings;
 }
 
 /// What a search has found.
@@ -92,7 +92,7 @@ pub(crate) enum Traversal {
     DepthFirst,
 }
 
-pub(crate) fn search<M: Model>(model: M, control: Option<Protection>, traversal: Traversal) -> Findings {
+pub(crate) fn search<M: Model>(model: M, control: Option<Sabotage>, traversal: Traversal) -> Findings {
     let unreached = Mutex::new(model.sights().to_vec());
     let checker = Adapter { model, control, unreached }.checker();
     match traversal {
@@ -118,7 +118,7 @@ fn findings<M: Model>(checker: &impl Checker<Adapter<M>>) -> Findings {
 struct Adapter<M: Model> {
     model: M,
     /// The switch belongs to a thread, and the checker has a thread of its own. So each step sets the switch.
-    control: Option<Protection>,
+    control: Option<Sabotage>,
     unreached: Mutex<Vec<M::Sight>>,
 }
 

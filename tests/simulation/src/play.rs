@@ -1,6 +1,6 @@
 //! Plays a scenario in its world.
 
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 
 use crate::etcd_lock::Etcd;
 use crate::lease::Kubernetes;
@@ -63,9 +63,9 @@ fn other_profile(scenario: &Scenario, purpose: &str, adding: FaultProfile) -> Fa
 }
 
 /// Turns one protection of the core off on this thread. `None` turns all of them on again.
-pub fn turn_off(protection: Option<Protection>) {
+pub fn turn_off(protection: Option<Sabotage>) {
     #[cfg(feature = "sabotage")]
-    Protection::turn_off(protection);
+    Sabotage::turn_on(protection);
     #[cfg(not(feature = "sabotage"))]
     assert!(protection.is_none(), "this build cannot turn off a protection: build with the feature sabotage");
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bellwether_core::election::{PublicState, Reason};
 use bellwether_core::model::VersionPart;
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 use clap::ValueEnum;
 
 use crate::checks::Check;
@@ -176,7 +176,7 @@ impl Scenario {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control {
     /// One of the core's own protections is removed.
-    Core(Protection),
+    Core(Sabotage),
     /// The driver publishes the view only after it has carried out the effects.
     ViewAfterEffects,
     /// `until` is not earlier by the time that work may take to stop.

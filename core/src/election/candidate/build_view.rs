@@ -10,7 +10,7 @@ use crate::election::notice::Notice;
 use crate::election::settings::{LockKind, Participation, Settings};
 use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, StoreContact, View};
 use crate::ids::{Address, Identity};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 
 /// The view before anything is known.
@@ -56,7 +56,7 @@ impl Candidate {
             contact: self.lock.contact(),
             ability: not_leading.clone().map_or(Ability::Able, |nearest| self.ability(now, nearest)),
             not_leading,
-            second_lock: self.second_lock().filter(|_| !Protection::HiddenSecondLock.is_off()),
+            second_lock: self.second_lock().filter(|_| !Sabotage::HiddenSecondLock.is_on()),
             candidates: self.lock.candidates(),
             candidates_total: self.lock.candidates_total(),
             recent_terms,

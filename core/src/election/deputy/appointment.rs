@@ -24,7 +24,7 @@ use crate::election::heartbeat::{Dismissal, Fitness, HeartbeatEffect, NamedDeput
 use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::ids::{CallerId, DeputyId};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, Until};
 use crate::timings::PromiseTimings;
 
@@ -121,7 +121,7 @@ impl Appointment {
 
     /// A standby that the lock cannot name is dismissed without a write, so that needs no test.
     fn store_test_for_ping(&self) -> Option<Instant> {
-        let needs_test = matches!(self.stage, Stage::Naming | Stage::Named) && !Protection::NoStoreTest.is_off();
+        let needs_test = matches!(self.stage, Stage::Naming | Stage::Named) && !Sabotage::NoStoreTest.is_on();
         self.open.front().filter(|_| needs_test).map(|(_, sent)| sent.boot.after(STORE_TEST_DELAY))
     }
 
@@ -141,9 +141,9 @@ impl Appointment {
     pub(super) fn promised(&self) -> Option<Until> {
         let is_bound = match self.stage {
             Stage::Tried | Stage::Over => false,
-            Stage::Bound { .. } | Stage::Naming => !Protection::BoundWhenConfirmed.is_off(),
+            Stage::Bound { .. } | Stage::Naming => !Sabotage::BoundWhenConfirmed.is_on(),
             Stage::Named => true,
-            Stage::Dismissing => !Protection::FreeWhenSent.is_off(),
+            Stage::Dismissing => !Sabotage::FreeWhenSent.is_on(),
         };
         self.promised.filter(|_| is_bound)
     }
@@ -221,8 +221,8 @@ impl Appointment {
         out: &mut Outbox,
     ) {
         let Some((_, sent)) = self.open.pop_front_if(|(open, _)| *open == ping) else { return };
-        let sent = if Protection::PromiseFromAnswer.is_off() { now } else { sent };
-        let margin = if Protection::NoPromiseMargin.is_off() { Duration::ZERO } else { timings.margin };
+        let sent = if Sabotage::PromiseFromAnswer.is_on() { now } else { sent };
+        let margin = if Sabotage::NoPromiseMargin.is_on() { Duration::ZERO } else { timings.margin };
         let until = Until::from_renewal(sent, timings.failover_time, margin).earlier(timings.stop_time);
         self.promised = Some(until);
         // After a pause of the leader all open pings are late once. If that goes on, the leader can never lead.
@@ -239,7 +239,7 @@ impl Appointment {
     /// after the first one publishes the limit, and gives it to the guardian.
     fn bind(&mut self, now: Instant, promised: Until, relied_until: Instant) {
         match self.stage {
-            Stage::Tried if Protection::LongAnswers.is_off() => self.stage = Stage::Naming,
+            Stage::Tried if Sabotage::LongAnswers.is_on() => self.stage = Stage::Naming,
             Stage::Tried => (self.stage, self.ping_at) = (Stage::Bound { relied_until }, Some(now)),
             Stage::Bound { relied_until } if relied_until <= promised.boot() => self.stage = Stage::Naming,
             Stage::Bound { .. } | Stage::Naming | Stage::Named | Stage::Dismissing | Stage::Over => {}

@@ -12,7 +12,7 @@ use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::view::DeputyView;
 use crate::ids::{CallerId, DeputyId, Identity, MachineId, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, Until};
 use crate::timings::PromiseTimings;
 
@@ -163,11 +163,11 @@ impl LeaderSide {
     }
 
     fn skip_dismissal_in_a_control(&mut self, out: &mut Outbox) {
-        if (Protection::AnyPromiseCounts.is_off() || Protection::SameIdAgain.is_off())
+        if (Sabotage::AnyPromiseCounts.is_on() || Sabotage::SameIdAgain.is_on())
             && let Some(LedTerm { token, appointment: Some(appointment), .. }) = &mut self.term
             && let Some((caller, offer)) = self.callers.best(*token, |offer| Merit::of(offer, self.machine, true))
             && appointment.is_dismissing()
-            && (offer.identity == appointment.offer().identity) == Protection::SameIdAgain.is_off()
+            && (offer.identity == appointment.offer().identity) == Sabotage::SameIdAgain.is_on()
         {
             appointment.continue_on(caller, out);
             self.callers.on_gone(caller);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::election::contract::{SeenLeader, StandbyLockTask};
 use crate::election::heartbeat::Ping;
 use crate::ids::{DeputyId, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// If no read has named this standby, the leader's write may still be on its way. So it reads this often.
@@ -50,7 +50,7 @@ impl Pledge {
     /// The pledge after a promise for this ping.
     pub(super) fn after(before: Option<Self>, now: Instant, token: Revision, ping: Ping) -> Self {
         let before = before.filter(|before| (before.token, before.id) == (token, ping.deputy));
-        let until = if Protection::NoPromiseWait.is_off() { now } else { now.after(ping.promise) };
+        let until = if Sabotage::NoPromiseWait.is_on() { now } else { now.after(ping.promise) };
         let until = match before.map(|before| before.stage) {
             Some(Stage::Promised { until: earlier, checks: 0 }) => until.max(earlier),
             Some(Stage::Promised { .. } | Stage::GivenUp) | None => until,
@@ -105,6 +105,6 @@ impl Pledge {
 impl DeputyId {
     /// Whether this deputy may release a version of the lock that names `named`.
     pub(in crate::election) fn is_named_by(self, named: Option<Self>) -> bool {
-        named == Some(self) || Protection::ReleaseUnnamed.is_off()
+        named == Some(self) || Sabotage::ReleaseUnnamed.is_on()
     }
 }

@@ -18,7 +18,7 @@ use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::view::DeputyView;
 use crate::ids::{DialId, Identity, MachineId, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 use crate::timings::Timings;
 
@@ -185,7 +185,7 @@ impl StandbySide {
         let closes = match verdict {
             // A leader that has no answer to its dismissal yet still needs promises.
             Verdict::Stays | Verdict::Ends => false,
-            Verdict::GivesUp => !Protection::PromiseAfterRelease.is_off(),
+            Verdict::GivesUp => !Sabotage::PromiseAfterRelease.is_on(),
             Verdict::Lapses => true,
         };
         if closes && is_chosen {

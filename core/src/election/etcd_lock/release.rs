@@ -13,7 +13,7 @@ use crate::election::contract::LockStatus;
 use crate::election::etcd::{Call, Operation};
 use crate::election::notice::Notice;
 use crate::ids::{LeaseId, Revision, Term};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// How long to wait after the lock is free before the lease is revoked. On a revoke, etcd commits its database to disk
@@ -213,7 +213,7 @@ impl EtcdLock {
 
     /// The response to a claim or a confirm from before the delete may still arrive, and would show the lock as held.
     fn disregard_earlier_requests(&mut self) {
-        if !Protection::NoReleaseFloor.is_off() {
+        if !Sabotage::NoReleaseFloor.is_on() {
             self.pending.give_up(Operation::Claim);
             self.give_up_confirms();
         }

@@ -27,7 +27,7 @@ use crate::election::etcd::{Body, Call, CallError, CallResult, CandidateKey, Etc
 use crate::election::notice::{Notice, RenewalFailure};
 use crate::election::reason::Reason;
 use crate::ids::{EndpointId, OpId, StreamId};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 impl EtcdLock {
@@ -92,13 +92,13 @@ impl EtcdLock {
             return self.on_lease_gone(now, &attempt, header);
         };
         self.response_time.note(now.boot.since(attempt.sent.boot));
-        let sent = if Protection::LatestSend.is_off() { now } else { attempt.sent };
+        let sent = if Sabotage::LatestSend.is_on() { now } else { attempt.sent };
         let keep_alive = KeepAliveResponse { sent, arrived: now.boot, ttl, raft_term: header.raft_term };
         self.change_lease(|lease| lease.keep_alives.on_response(keep_alive));
         if !self.must_confirm() {
             self.read_raft_term_if_heir(now, header.raft_term);
             self.finish_attempt(now, &attempt);
-        } else if Protection::NoConfirm.is_off() {
+        } else if Sabotage::NoConfirm.is_on() {
             self.on_renewal_confirmed(now, &attempt, keep_alive);
         } else {
             self.send_confirm(now, &attempt, keep_alive);
@@ -264,7 +264,7 @@ impl EtcdLock {
     }
 
     pub(super) fn extend_deadline(&mut self, keep_alive: KeepAliveResponse) {
-        let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { self.settings.timings.safety_margin() };
+        let margin = if Sabotage::NoMargin.is_on() { Duration::ZERO } else { self.settings.timings.safety_margin() };
         let stop_time = self.settings.timings.stop_time();
         self.change_lease(|lease| lease.keep_alives.on_confirmed(keep_alive, keep_alive.until(margin, stop_time)));
     }

@@ -14,7 +14,7 @@ use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::succession::{SUCCESSOR_CHECK_TIMEOUT, Standby};
 use crate::ids::Identity;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 use crate::workers::{WORKER_TIMEOUT, WorkerLoss};
 
@@ -90,7 +90,7 @@ impl CommandWatch {
         if failures.verdict == Verdict::Tolerated {
             out.report(Notice::WorkerMissing { loss: WorkerLoss::CommandFailing, wait });
         }
-        let is_due = lasted >= wait && !Protection::NoWorkerCheck.is_off();
+        let is_due = lasted >= wait && !Sabotage::NoWorkerCheck.is_on();
         failures.verdict = if is_due { Verdict::HandOver } else { Verdict::Failing };
     }
 

@@ -10,7 +10,7 @@ use crate::election::effect::{Effect, LabelUpdate, Role};
 use crate::election::outbox::Outbox;
 use crate::election::settings::Participation;
 use crate::ids::{Identity, OpId};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// The longest time that a release waits for the pod to lose the leader's label. The wait is short because the API
@@ -71,7 +71,7 @@ impl Leadership {
     /// Until when a release may wait for the leader's label to be removed. `None` if there is nothing to wait for.
     pub(super) fn label_removal_deadline(&self) -> Option<Instant> {
         let deadline = self.label.removal.map(|(_, deadline)| deadline);
-        deadline.filter(|_| !Protection::NoLabelWait.is_off())
+        deadline.filter(|_| !Sabotage::NoLabelWait.is_on())
     }
 
     pub(in crate::election) fn on_label_set(&mut self, confirmed: OpId) {

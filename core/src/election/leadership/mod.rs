@@ -183,7 +183,7 @@ impl Leadership {
             CandidateState::Leading { .. } => Activity::Leading,
             CandidateState::Starting => Activity::StandingBy,
             CandidateState::Stopped => Activity::Absent,
-            // The deputy stays: after a failover of PostgreSQL, the leader may release only while it has a promise.
+            // The deputy stays: if the store has lost writes, the leader may release only while it has a promise.
             CandidateState::StandingDown(StandingDown { phase: StepDownPhase::Releasing, .. }) => Activity::Expired,
             CandidateState::StandingDown(_) if has_lease && self.state.term().is_some() => Activity::Draining,
             _ if now.boot < relied_until || self.work.is_running() => Activity::Holding,

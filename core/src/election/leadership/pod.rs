@@ -13,7 +13,7 @@ use crate::election::readiness::Readiness;
 use crate::election::reason::Reason;
 use crate::election::succession::{SUCCESSOR_CHECK_TIMEOUT, Standby};
 use crate::ids::Identity;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// How long a leader stays although its kubelet is silent. If a control plane loses all its kubelets, it marks their
@@ -40,7 +40,7 @@ impl Service {
     pub(super) fn on_standbys(&mut self, standbys: &[Standby]) {
         let Self::KubeletSilent { successor, .. } = self else { return };
         let is_ready =
-            |standby: &&Standby| standby.readiness == Readiness::Ready || Protection::HandoverToUnready.is_off();
+            |standby: &&Standby| standby.readiness == Readiness::Ready || Sabotage::HandoverToUnready.is_on();
         let best = standbys.iter().filter(is_ready).min_by_key(|standby| Reverse(standby.priority));
         *successor = best.map(|standby| standby.identity.clone());
     }
@@ -77,7 +77,7 @@ impl Leadership {
             (PodCondition::Unknown, _) => Service::Reported(Readiness::Unknown),
             (PodCondition::Ready, _) => Service::Reported(Readiness::Ready),
             (PodCondition::NotReady, _) => Service::Reported(Readiness::NotReady),
-            (PodCondition::KubeletSilent, _) if Protection::NoKubeletCheck.is_off() => {
+            (PodCondition::KubeletSilent, _) if Sabotage::NoKubeletCheck.is_on() => {
                 Service::Reported(Readiness::NotReady)
             }
             (PodCondition::KubeletSilent, Service::KubeletSilent { .. }) => return,
@@ -88,7 +88,7 @@ impl Leadership {
     }
 
     pub(in crate::election) fn on_pod_deleted(&mut self, deadline: Instant) {
-        if !Protection::NoDeletionCheck.is_off() {
+        if !Sabotage::NoDeletionCheck.is_on() {
             self.on_pod_life(Some(deadline), false);
             self.deletion = self.deletion.max(Deletion::Begun);
         }
@@ -97,7 +97,7 @@ impl Leadership {
     /// A second deletion can only shorten the time.
     pub(in crate::election) fn on_pod_life(&mut self, ends_by: Option<Instant>, is_of_job: bool) {
         self.ends_by = self.ends_by.into_iter().chain(ends_by).min();
-        if is_of_job && !Protection::NoJobCheck.is_off() {
+        if is_of_job && !Sabotage::NoJobCheck.is_on() {
             self.job_pod.get_or_insert_default();
         }
     }
@@ -115,7 +115,7 @@ impl Leadership {
     }
 
     pub(in crate::election) fn on_lock_checked(&mut self, check: LockCheck) {
-        self.lock_check = if Protection::NoLockCheck.is_off() { LockCheck::Passed } else { check };
+        self.lock_check = if Sabotage::NoLockCheck.is_on() { LockCheck::Passed } else { check };
     }
 
     /// Needs no cool-down: this candidate does not claim the lock while the reason lasts.

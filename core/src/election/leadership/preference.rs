@@ -10,7 +10,7 @@ use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::succession::Standby;
 use crate::ids::{Identity, Priority};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// How many of the higher standbys are followed. One is enough, unless it fails again and again.
@@ -37,7 +37,7 @@ impl Preference {
     }
 
     pub(super) fn on_standbys(&mut self, now: Instant, mut standbys: Vec<Standby>) {
-        let equal_counts = Protection::HandoverToEqual.is_off();
+        let equal_counts = Sabotage::HandoverToEqual.is_on();
         standbys.retain(|standby| standby.priority > self.own || (equal_counts && standby.priority == self.own));
         standbys.sort_by_key(|standby| Reverse(standby.priority));
         let with_time = |standby: Standby| {
@@ -60,7 +60,7 @@ impl Preference {
     pub(super) fn due(&self, now: Instant) -> impl Iterator<Item = &Identity> {
         self.higher
             .iter()
-            .filter(move |(_, since)| now >= since.after(self.wait()) || Protection::NoPreferenceWait.is_off())
+            .filter(move |(_, since)| now >= since.after(self.wait()) || Sabotage::NoPreferenceWait.is_on())
             .map(|(standby, _)| &standby.identity)
     }
 

@@ -8,7 +8,7 @@ use crate::election::effect::Effect;
 use crate::election::outbox::Outbox;
 use crate::election::reason::Reason;
 use crate::ids::{OpId, Term};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, Until};
 
 /// The cool-down of a leader that resigns because a hook failed. It equals the default cool-down of `POST /resign`.
@@ -40,7 +40,7 @@ impl WorkState {
             Self::None | Self::Idle => false,
             Self::Running { .. } | Self::Draining { .. } | Self::Stopping { .. } => true,
         };
-        there && !Protection::NoWorkWait.is_off()
+        there && !Sabotage::NoWorkWait.is_on()
     }
 }
 
@@ -82,8 +82,8 @@ impl Leadership {
             self.work = WorkState::Stopping { id };
             return out.push(Effect::StopWork { id, kill_at });
         };
-        let until = if Protection::NoPromiseInDrain.is_off() { deadlines.until } else { deadlines.earliest() };
-        if until != told_until && !Protection::NoRenewalInDrain.is_off() {
+        let until = if Sabotage::NoPromiseInDrain.is_on() { deadlines.until } else { deadlines.earliest() };
+        if until != told_until && !Sabotage::NoRenewalInDrain.is_on() {
             out.push(Effect::ExtendWork { id, until });
         }
         if Some(kill_at) != told_kill_at {

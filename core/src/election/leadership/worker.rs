@@ -8,7 +8,7 @@ use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::succession::{SUCCESSOR_CHECK_TIMEOUT, Standby};
 use crate::ids::{Identity, Term};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 use crate::workers::{WORKER_TIMEOUT, Worker, WorkerReport};
 
@@ -97,7 +97,7 @@ impl WorkerWatch {
     pub(super) fn search(&self) -> StandbySearch {
         match (&self.vacancy, self.report.worker) {
             (None, _) => StandbySearch::None,
-            _ if Protection::NoWorkerCheck.is_off() => StandbySearch::None,
+            _ if Sabotage::NoWorkerCheck.is_on() => StandbySearch::None,
             (Some(Vacancy { search_at: None, .. }), Worker::Lost(_)) => StandbySearch::Active,
             (Some(_), _) => StandbySearch::Passive,
         }
@@ -107,7 +107,7 @@ impl WorkerWatch {
         let is_searching = self.search() != StandbySearch::None;
         let Some(vacancy) = self.vacancy.as_mut().filter(|_| is_searching) else { return };
         let can_work = |standby: &&Standby| {
-            (standby.has_worker && standby.readiness.counts_as_ready()) || Protection::HandoverToIdle.is_off()
+            (standby.has_worker && standby.readiness.counts_as_ready()) || Sabotage::HandoverToIdle.is_on()
         };
         let best = standbys.iter().filter(can_work).min_by_key(|standby| Reverse(standby.priority));
         vacancy.successor = best.map(|standby| standby.identity.clone());
@@ -136,7 +136,7 @@ impl WorkerWatch {
     }
 
     pub(super) fn on_handover(&mut self) {
-        if !Protection::NoWorkerBackoff.is_off() {
+        if !Sabotage::NoWorkerBackoff.is_on() {
             self.doublings = DOUBLINGS_MAX.min(self.doublings + 1);
         }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::shared::{RecordSpec, SharedRecord};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::WallTime;
 use crate::timings::{LEASE_TTL_MIN, Timings};
 
@@ -37,7 +37,7 @@ impl RecordKind {
     /// That lease, if the work could not be stopped within it.
     pub fn timings_in_force(self, record: &SharedRecord, own: Timings) -> Result<Timings, Duration> {
         let named = record.duration().into_iter().chain(record.note.lease_change.map(|change| change.shortest));
-        let applies = self == Self::Replicated && !Protection::NoShortestLease.is_off();
+        let applies = self == Self::Replicated && !Sabotage::NoShortestLease.is_on();
         match named.filter(is_of_a_sidecar).min().filter(|shortest| applies && *shortest < own.lease_ttl()) {
             Some(shortest) => own.shortened_to(shortest).ok_or(shortest),
             None => Ok(own),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::election::heartbeat::{NamedDeputy, Peer};
 use crate::election::readiness::Readiness;
 use crate::ids::{Address, Epoch, Identity, Nonce, PodRevision, Priority, Revision, Server, Uid};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::WallTime;
 
 /// The record that all candidates of an election share: a Lease object, a file, or a row.
@@ -233,7 +233,7 @@ impl SharedRecord {
     #[must_use]
     pub fn holder(&self) -> Option<&Holder> {
         let is_unreleased = |term: &&NotedTerm| term.acquired.is_some() && term.acquired == self.spec.acquired;
-        let term = self.note.term.as_ref().filter(is_unreleased).filter(|_| !Protection::EmptiedHolderIsFree.is_off());
+        let term = self.note.term.as_ref().filter(is_unreleased).filter(|_| !Sabotage::EmptiedHolderIsFree.is_on());
         self.spec.holder.as_ref().or(term.map(|term| &term.holder))
     }
 

@@ -8,7 +8,7 @@ use crate::election::contract::LockTask;
 use crate::election::record::SharedRecord;
 use crate::election::succession::successor_timeout;
 use crate::ids::Revision;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// The listed standbys claim one after another, with this time between them. It is longer than a write takes, so
@@ -113,7 +113,7 @@ impl RecordLock {
                 // An earlier claim was confirmed too late, or a release failed: claim the lock again.
                 Some((WriteKind::Acquire, at_once))
             } else {
-                let may_release = !self.link.is_relied_on() || Protection::ReleaseInUse.is_off();
+                let may_release = !self.link.is_relied_on() || Sabotage::ReleaseInUse.is_on();
                 may_release.then_some((WriteKind::Release, self.inheritance.answers_until()))
             };
         }

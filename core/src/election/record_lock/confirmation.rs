@@ -5,7 +5,7 @@ use super::RecordLock;
 use super::parts::{UnconfirmedWrite, WriteKind};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 
 impl RecordLock {
@@ -19,7 +19,7 @@ impl RecordLock {
         self.contact.on_success(now.boot);
         self.response_time.note(now.boot.since(sent.boot));
         let is_waiting = self.link.is_in_jeopardy() || self.link.is_standing_by();
-        if is_waiting && now.boot.since(sent.boot) > self.attempt_timeout() && !Protection::NoGivingUp.is_off() {
+        if is_waiting && now.boot.since(sent.boot) > self.attempt_timeout() && !Sabotage::NoGivingUp.is_on() {
             self.hold.on_slow_confirmation(now.boot, sent.boot, self.lease_ttl());
         } else {
             self.hold.forget_slow_confirmations();
@@ -33,7 +33,7 @@ impl RecordLock {
         // More frequent renewals would move `renewTime` into the future.
         let interval_min = self.kind.timestamp_step().min(timings.keepalive_interval());
         self.hold.use_timings(timings, self.response_time.renewal_interval(&timings).max(interval_min));
-        let sent = if Protection::LatestSend.is_off() { now } else { sent };
+        let sent = if Sabotage::LatestSend.is_on() { now } else { sent };
         match write_kind {
             WriteKind::Acquire => self.on_acquired(now, sent, &write, &record),
             WriteKind::Renew => {

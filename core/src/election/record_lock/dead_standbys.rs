@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::RecordLock;
 use crate::election::record::{NotedStandby, NotedTerm, RecordNote};
 use crate::ids::{Identity, Nonce};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// A standby connects within about two seconds of a term's start or its own. Asking sooner would cost it a write.
@@ -54,7 +54,7 @@ impl DeadStandbys {
         note.standbys.retain_mut(|entry| match self.suspects.get(&entry.identity).map(|suspect| suspect.step) {
             Some(Step::Silent { ask_from }) if now >= ask_from => {
                 entry.nonce = None;
-                !Protection::SilentStandbyIsDead.is_off()
+                !Sabotage::SilentStandbyIsDead.is_on()
             }
             Some(Step::Asked { dead_from }) => now < dead_from,
             Some(Step::Silent { .. }) | None => true,

@@ -5,7 +5,7 @@ use super::RecordLock;
 use crate::election::contract::{LeaderDeadlines, LockUpdate, Naming, SeenHolder, SeenLeader, StandbyLockTask};
 use crate::election::heartbeat::{NamedDeputy, Peer};
 use crate::election::record::{NotedTerm, RecordNote, RecordSpec, SharedRecord};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// What one write of a leader says about its heartbeat. A standby of an older version drops that when it writes, and a
@@ -29,7 +29,7 @@ impl RecordLock {
     /// The right of the last renewal, limited by the deputy's promise. While it lasts, no other candidate has claimed.
     pub(super) fn limited_deadlines(&self) -> Option<LeaderDeadlines> {
         self.hold.deadlines().map(|deadlines| {
-            if Protection::RewriteWithoutPromise.is_off() { deadlines } else { self.link.limit_by_promise(deadlines) }
+            if Sabotage::RewriteWithoutPromise.is_on() { deadlines } else { self.link.limit_by_promise(deadlines) }
         })
     }
 
@@ -37,8 +37,8 @@ impl RecordLock {
     /// dismissed, so the record's own does not count.
     fn deputy_to_write(&self, record: &SharedRecord) -> Option<NamedDeputy> {
         let naming = &self.link.desired.deputy.naming;
-        let is_inherited = Protection::ResumeKeepsDeputy.is_off() && self.settings.recovery.saved_state().is_some();
-        if *naming == Naming::Nobody && (is_inherited || Protection::CopiedDeputy.is_off()) {
+        let is_inherited = Sabotage::ResumeKeepsDeputy.is_on() && self.settings.recovery.saved_state().is_some();
+        if *naming == Naming::Nobody && (is_inherited || Sabotage::CopiedDeputy.is_on()) {
             return record.term()?.deputy.clone();
         }
         naming.deputy().cloned()
@@ -71,14 +71,14 @@ impl RecordLock {
     pub(super) fn report_deputy_on_sight(&mut self) {
         let term = self.observed.record().and_then(SharedRecord::term);
         let is_dismissing = self.link.desired.deputy.naming == Naming::Dismiss;
-        if Protection::FreeOnSight.is_off() && is_dismissing && term.is_none_or(|term| term.deputy.is_none()) {
+        if Sabotage::FreeOnSight.is_on() && is_dismissing && term.is_none_or(|term| term.deputy.is_none()) {
             self.report_deputy(None);
         }
     }
 
     /// An old record may lack the dismissal of the deputy that it names.
     pub(in crate::election) fn seen_holder(&self) -> SeenHolder {
-        if !self.observed.is_known() || (self.observed.is_old() && !Protection::ReleaseOfOldRecord.is_off()) {
+        if !self.observed.is_known() || (self.observed.is_old() && !Sabotage::ReleaseOfOldRecord.is_on()) {
             return SeenHolder::Unknown;
         }
         let term = self.observed.record().and_then(SharedRecord::term).filter(|_| !self.history.is_barred());

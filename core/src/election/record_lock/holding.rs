@@ -9,7 +9,7 @@ use crate::election::notice::{ClaimResult, Notice};
 use crate::election::reason::Reason;
 use crate::election::record::{NotedTerm, RecordNote, RecordSpec, RecordWrite, SharedRecord};
 use crate::ids::{Revision, Term};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 
 /// How long a process that ends may take to remove itself from the list of standbys. If it stays listed, the next
@@ -22,7 +22,7 @@ impl RecordLock {
         let names_me = self.observed.holder() == Some(&self.me);
         if self.observed.is_old() {
             return (self.has_term() && self.hold.claim().is_some())
-                || (names_me && Protection::OwnOldRecordCounts.is_off());
+                || (names_me && Sabotage::OwnOldRecordCounts.is_on());
         }
         // The name alone is not enough: an operator may have written it over that of a leader.
         // Neither is the note of an earlier term, which client-go leaves as it is.
@@ -31,7 +31,7 @@ impl RecordLock {
                 .term()
                 .is_some_and(|term| term.acquired.zip(record.spec.acquired).is_none_or(|(noted, at)| noted == at))
         });
-        names_me && (has_noted_term || self.shows_own_claim() || Protection::OwnNameCounts.is_off())
+        names_me && (has_noted_term || self.shows_own_claim() || Sabotage::OwnNameCounts.is_on())
     }
 
     /// A write that replaces this version of the record, and changes nothing yet.
@@ -79,7 +79,7 @@ impl RecordLock {
         write.note.standbys = self.standbys_after_me();
         remove_unresponsive(&mut write.note.standbys, record.note.term.as_ref());
         // If a claim is lost, the next one replaces the same version. Only an API server cannot write its own version.
-        write.begins_term = !self.kind.is_lease() && !Protection::TermOfReplacedVersion.is_off();
+        write.begins_term = !self.kind.is_lease() && !Sabotage::TermOfReplacedVersion.is_on();
         self.write(now, WriteKind::Acquire, write);
     }
 
@@ -161,7 +161,7 @@ impl RecordLock {
 
     /// After a change of the record: if it does not show the claim of this process any more, the lock is lost.
     pub(super) fn react_as_holder(&mut self) {
-        let continues = Protection::NoStopWithoutClaim.is_off() && self.link.leading_term().is_some();
+        let continues = Sabotage::NoStopWithoutClaim.is_on() && self.link.leading_term().is_some();
         if !self.has_term() || self.observed.is_old() || self.shows_own_claim() || continues {
             return;
         }

@@ -9,7 +9,7 @@
 use super::RecordLock;
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 impl RecordLock {
@@ -33,9 +33,9 @@ impl RecordLock {
         // After an operator has deleted the record, another candidate may have claimed although this one has its right.
         let noted = self.observed.record().and_then(|record| record.note.term.as_ref());
         let is_superseded = noted.is_some_and(|term| term.epoch == self.settings.epoch && term.token > won.token);
-        if (!is_before_deadline && !Protection::RewriteWithoutRight.is_off())
-            || (is_released && !Protection::SecondRelease.is_off())
-            || (is_superseded && !Protection::RewriteOverLaterTerm.is_off())
+        if (!is_before_deadline && !Sabotage::RewriteWithoutRight.is_on())
+            || (is_released && !Sabotage::SecondRelease.is_on())
+            || (is_superseded && !Sabotage::RewriteOverLaterTerm.is_on())
             || has_nothing_to_release
             || is_undone
         {
@@ -50,7 +50,7 @@ impl RecordLock {
 
     /// When this candidate loses the right to write over an old record.
     pub(super) fn old_record_deadline(&self) -> Option<Instant> {
-        let applies = self.observed.is_old() && self.is_held() && !Protection::RewriteWithoutRight.is_off();
+        let applies = self.observed.is_old() && self.is_held() && !Sabotage::RewriteWithoutRight.is_on();
         self.limited_deadlines().filter(|_| applies).map(|deadlines| deadlines.earliest().boot())
     }
 }

@@ -11,7 +11,7 @@ use crate::election::record::{
     SharedRecord,
 };
 use crate::ids::{OpId, Revision, Server};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::response_time::response_limit;
 use crate::time::{ClockReading, Instant};
 
@@ -174,7 +174,7 @@ impl RecordLock {
     /// The longest `Retry-After` that is obeyed. A renewal or a release must be repeated while it is still of use. No
     /// candidate needs to send less often than a leader renews.
     fn retry_after_max(&self, now: ClockReading) -> Duration {
-        if Protection::NoRetryLimit.is_off() {
+        if Sabotage::NoRetryLimit.is_on() {
             return Duration::MAX;
         }
         let interval = self.settings.timings.keepalive_interval();

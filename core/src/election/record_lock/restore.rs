@@ -8,18 +8,18 @@ use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::election::record::{RecordKind, SharedRecord};
 use crate::ids::{Revision, Server};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 
 impl RecordLock {
     /// The token to send with a claim over this record. Unless it is a Lease, the store writes a higher one.
     pub(super) fn token_of_claim(&self, record: &SharedRecord) -> Revision {
-        let is_raised = !self.kind.is_lease() && !Protection::NoTermFloor.is_off();
+        let is_raised = !self.kind.is_lease() && !Sabotage::NoTermFloor.is_on();
         if is_raised { record.version.max(self.history.highest_token()) } else { record.version }
     }
 
     pub(super) fn check_failovers(&mut self, server: Server, record: Option<&SharedRecord>) {
-        if self.kind != RecordKind::Replicated || Protection::NoFailoverFloor.is_off() {
+        if self.kind != RecordKind::Replicated || Sabotage::NoFailoverFloor.is_on() {
             return;
         }
         let now = server.failovers(record);
@@ -39,7 +39,7 @@ impl RecordLock {
                 self.observed.note_restore(now.boot, record);
                 self.on_server_changed(now);
             }
-            if !Protection::NoReadFloor.is_off() {
+            if !Sabotage::NoReadFloor.is_on() {
                 self.bar(seen, shown);
             }
         }
@@ -50,7 +50,7 @@ impl RecordLock {
         if let Some(record) = self.observed.record()
             && let Some(term) = &record.note.term
             && (term.token >= record.version && term.epoch >= self.settings.epoch)
-            && !Protection::NoNotedTermCheck.is_off()
+            && !Sabotage::NoNotedTermCheck.is_on()
         {
             self.bar(term.token, record.version);
         }

@@ -14,7 +14,7 @@ use crate::election::reason::Reason;
 use crate::election::record::{NotedTerm, SharedRecord};
 use crate::election::settings::{Held, SavedState};
 use crate::ids::Term;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// A supervisor needs minutes for so many restarts. Their names must fit into the state's file.
@@ -43,8 +43,8 @@ impl RecordLock {
             self.inheritance.decide_to_release();
         }
         let protection =
-            if self.is_resuming() { Protection::ResumeOverOldRecord } else { Protection::InheritedReleaseOfOldRecord };
-        let is_old = self.observed.is_old() && !protection.is_off();
+            if self.is_resuming() { Sabotage::ResumeOverOldRecord } else { Sabotage::InheritedReleaseOfOldRecord };
+        let is_old = self.observed.is_old() && !protection.is_on();
         let is_named = self.inheritance.lock().is_some_and(|saved| self.names(saved));
         if self.history.is_barred() || is_old || !is_named {
             let record = self.observed.record().filter(|_| !self.history.is_barred());
@@ -63,7 +63,7 @@ impl RecordLock {
     /// The duration that this holder asks for. Answers of the earlier process rely on the duration that it wrote, so
     /// that is not lowered while they are valid.
     pub(super) fn duration_to_write(&self, now: ClockReading, record: &SharedRecord) -> Duration {
-        let is_relied_on = now.boot < self.inheritance.answers_until() && !Protection::NoInheritedDuration.is_off();
+        let is_relied_on = now.boot < self.inheritance.answers_until() && !Sabotage::NoInheritedDuration.is_on();
         record.duration().filter(|_| is_relied_on).unwrap_or_default().max(self.lease_ttl())
     }
 

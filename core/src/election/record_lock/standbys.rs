@@ -15,7 +15,7 @@ use super::parts::{Seniority, WriteKind};
 use crate::election::readiness::Readiness;
 use crate::election::record::{NotedStandby, NotedTerm, RecordWrite, STANDBYS_MAX, SharedRecord};
 use crate::ids::Priority;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 
 /// The longest time that a new pod waits before it enters the list. In a rolling update the next pod is replaced as
@@ -51,7 +51,7 @@ impl RecordLock {
 
     /// A write over an old record would make it count as it is, although a later claim may have been lost.
     pub(super) fn may_change_standbys(&self) -> bool {
-        self.observed.record().is_some() && (!self.observed.is_old() || Protection::StandbysInOldRecord.is_off())
+        self.observed.record().is_some() && (!self.observed.is_old() || Sabotage::StandbysInOldRecord.is_on())
     }
 
     /// Whether another candidate holds the lock, and a standby may write.

@@ -9,7 +9,7 @@ use crate::election::contract::{LockUpdate, StandbySearch};
 use crate::election::record::{NotedStandby, NotedSuccessor, RecordNote};
 use crate::election::succession::{Standby, Successor};
 use crate::ids::Identity;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 impl RecordLock {
@@ -74,7 +74,7 @@ impl RecordLock {
     pub(super) fn accept_at(&self) -> Option<Instant> {
         let is_asked = |noted: &NotedSuccessor| noted.identity == self.settings.identity && !noted.has_accepted;
         let is_invited = self.noted_successor().is_some_and(is_asked) && self.is_led() && self.wants_to_claim();
-        let wait = self.observed.end_of_wait_after_deletion().filter(|_| !Protection::EarlyAcceptance.is_off());
+        let wait = self.observed.end_of_wait_after_deletion().filter(|_| !Sabotage::EarlyAcceptance.is_on());
         is_invited.then(|| wait.unwrap_or(self.observed.since()))
     }
 

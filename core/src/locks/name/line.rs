@@ -15,7 +15,7 @@ use crate::locks::context::Context;
 #[cfg(doc)]
 use crate::locks::ids::Space;
 use crate::locks::ids::{SLOTS_MAX, SessionId, Slot};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Stored, Version};
 use crate::time::Instant;
 
@@ -180,7 +180,7 @@ impl Line {
     ) -> Option<(Instant, LineStep)> {
         let first = u16::try_from(me.0.rem_euclid(SLOTS_MAX.into())).expect("it is below the number of slots");
         let index = first.wrapping_add(self.joins.wrapping_mul(INDEX_STEP)) % SLOTS_MAX;
-        let joins_at = joins_at.filter(|_| self.own.is_none() && !Protection::NoLine.is_off());
+        let joins_at = joins_at.filter(|_| self.own.is_none() && !Sabotage::NoLine.is_on());
         let join = joins_at.map(|at| (at.max(self.join_not_before), LineStep::Join { index, sent: now }));
         let delete = self.unwanted.last().map(|(index, version)| (now, LineStep::Delete(*index, version.clone())));
         join.into_iter().chain(delete).min_by_key(|(at, _)| now.max(*at))
@@ -286,7 +286,7 @@ impl Line {
         (self.ahead, self.is_read, self.must_read, self.releases) = (ahead, true, false, 0);
         self.stall = self.stall.filter(|_| stayed > 0).map(|it| Stall { records: it.records.min(stayed), ..it });
         let is_over = |it: &Stall| sent >= self.patience_ends(*it, cx.settings.store.limits);
-        if let Some(stall) = self.stall.filter(|it| is_over(it) && !Protection::NoLineTimeout.is_off()) {
+        if let Some(stall) = self.stall.filter(|it| is_over(it) && !Sabotage::NoLineTimeout.is_on()) {
             self.unwanted.extend(self.ahead.drain(..stall.records).map(|record| (record.index, record.version)));
             (self.stall, self.passed_at) = (None, Some(now));
         }

@@ -23,7 +23,7 @@ use super::ids::{Owner, Process, SessionId, Slot, Space, Ticket};
 use super::messages::{LockNotice, REPLY_TIMEOUT, Reply};
 use super::peers::SessionState;
 use crate::ids::{Identity, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Stored, Version};
 use crate::time::{ClockReading, Instant, Until, WallTime};
 
@@ -277,7 +277,7 @@ impl Name {
         self.leave_line();
         self.slots.retain(|(_, state)| {
             state.moves_from().is_some()
-                || (matches!(state, SlotState::Held(_)) && Protection::LocksOutliveSession.is_off())
+                || (matches!(state, SlotState::Held(_)) && Sabotage::LocksOutliveSession.is_on())
         });
         held - self.held().count()
     }
@@ -304,12 +304,12 @@ impl Name {
         self.leave_line();
         self.slots.retain_mut(|(_, state)| {
             let SlotState::Held(Hold { record, .. }) = state else { return false };
-            if let (HeldRecord::Written(_), Some(until), false) = (&record, until, Protection::NoRewrite.is_off()) {
+            if let (HeldRecord::Written(_), Some(until), false) = (&record, until, Sabotage::NoRewrite.is_on()) {
                 *record = HeldRecord::Old { until, found: None };
             }
             true
         });
-        self.must_read = !self.slots.is_empty() && !Protection::NoRewrite.is_off();
+        self.must_read = !self.slots.is_empty() && !Sabotage::NoRewrite.is_on();
     }
 
     pub(super) fn on_peer_ended(&mut self, ended: SessionId) {
@@ -362,7 +362,7 @@ impl Name {
         if self.call.is_none() && self.get(index).is_none() && !cx.is_own(session) {
             self.width = self.width.max(index + 1);
             self.set(index, Some(SlotState::of_record(cx, claim)));
-            if Protection::SessionReadFirst.is_off() {
+            if Sabotage::SessionReadFirst.is_on() {
                 self.on_peer_ended(session);
             }
         }
@@ -445,7 +445,7 @@ impl Hold {
         let until = match self.record {
             HeldRecord::Written(_) => cx.session.until(),
             HeldRecord::Old { until, .. } => Some(until),
-            HeldRecord::Moving { .. } if Protection::RightBeforeMove.is_off() => cx.session.until(),
+            HeldRecord::Moving { .. } if Sabotage::RightBeforeMove.is_on() => cx.session.until(),
             HeldRecord::Moving { from, .. } => cx.session.until_of_former(from),
         };
         until.map_or(Duration::ZERO, |until| until.remaining(now))

@@ -9,7 +9,7 @@ use crate::locks::ids::{Owner, Process, Ticket};
 use crate::locks::messages::{Grant, REPLY_TIMEOUT, Reply, Request, RequestKind, WAITERS_MAX};
 use crate::locks::peers::SessionState;
 use crate::locks::unknown_reason::UnknownReason;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::Version;
 use crate::time::{ClockReading, Instant};
 
@@ -206,7 +206,7 @@ impl Hold {
         let User::Owner(tenure) = &mut self.user else { unreachable!("no owner asks for the slot of a group") };
         tenure.promised_until = tenure.promised_until.max(now.boot.after(promised));
         tenure.kept_until = now.boot.after(if cx.is_running() { valid_for } else { promised });
-        if !Protection::NoAnswerWait.is_off() {
+        if !Sabotage::NoAnswerWait.is_on() {
             tenure.kept_until = tenure.kept_until.max(tenure.promised_until);
         }
         if promised < Duration::from_millis(1) {

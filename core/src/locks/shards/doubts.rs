@@ -11,7 +11,7 @@ use crate::ids::Revision;
 use crate::locks::ids::SessionId;
 use crate::locks::member_records::MemberState;
 use crate::locks::names::Turn;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// A membership and its note are released side by side, so one outlasts the other by less than this.
@@ -104,7 +104,7 @@ impl Doubts {
         lagging: BTreeMap<SessionId, Lag>,
     ) -> BTreeSet<SessionId> {
         let (mut before, mut stalled) = (std::mem::take(&mut self.lags), BTreeSet::new());
-        for (id, Lag { since, token }) in lagging.into_iter().filter(|_| !Protection::NoStallCheck.is_off()) {
+        for (id, Lag { since, token }) in lagging.into_iter().filter(|_| !Sabotage::NoStallCheck.is_on()) {
             let known = before.remove(&id).filter(|(known, _)| token <= known.token);
             let since = known.map_or(now, |(known, _)| known.since.max(since));
             // A shard can be claimed and released between two reads, and the report of that can come after the second.

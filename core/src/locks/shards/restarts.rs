@@ -7,7 +7,7 @@ use crate::locks::calls::Claim;
 use crate::locks::member_records::Mark;
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::NoShare;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// A member that has ended sooner has not run. It is also the longest delay, so such a member never joins.
@@ -84,7 +84,7 @@ impl Restarts {
 
     /// The end of that wait, while it lasts.
     pub(super) fn waits_after_crashes(&self, now: Instant) -> Option<Instant> {
-        let (_, at) = self.crashes.filter(|(count, _)| *count > 1 && !Protection::NoCrashDelay.is_off())?;
+        let (_, at) = self.crashes.filter(|(count, _)| *count > 1 && !Sabotage::NoCrashDelay.is_on())?;
         Some(at.after(SHORT_LIFE)).filter(|end| now < *end)
     }
 
@@ -102,7 +102,7 @@ impl ShortLives {
     }
 
     fn delay(self, now: Instant) -> Option<Duration> {
-        let doublings = self.at(now).checked_sub(2).filter(|_| !Protection::NoRestartDelay.is_off())?;
+        let doublings = self.at(now).checked_sub(2).filter(|_| !Sabotage::NoRestartDelay.is_on())?;
         Some(FIRST_DELAY.saturating_mul(2_u32.saturating_pow(doublings)).min(SHORT_LIFE))
     }
 

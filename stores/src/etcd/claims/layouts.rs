@@ -11,7 +11,7 @@ use crate::etcd::error::from_client_error;
 use crate::etcd::session::Session;
 use crate::lock_key::LockKeyName;
 use crate::locks::{Failure, Space};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 /// After this many denials the check is left out for good. One can be chance: a role was granted again between two tries.
 const DENIALS_MAX: usize = 2;
@@ -25,7 +25,7 @@ pub(super) struct OtherLayout {
 
 impl OtherLayout {
     pub(super) fn of(lock: &LockKeyName) -> Self {
-        let denials = if Protection::NoClaimLayoutCheck.is_off() { DENIALS_MAX } else { 0 };
+        let denials = if Sabotage::NoClaimLayoutCheck.is_on() { DENIALS_MAX } else { 0 };
         Self { lock: lock.in_other_layout(), denials: denials.into() }
     }
 

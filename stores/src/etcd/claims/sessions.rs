@@ -20,7 +20,7 @@ use crate::formats::claim::session_json;
 use crate::ids::{LeaseId, RaftTerm};
 use crate::lock_key::LockKeyName;
 use crate::locks::{Answer, Failure, SessionId, SessionRecord};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 /// The start of a session.
 pub(super) struct Opening<'a> {
@@ -60,7 +60,7 @@ impl Opening<'_> {
         let answer = self.write_key(link, granted_in?).await?;
         // The id is random, so the new key serves as the mark.
         if answer != Answer::Conflict
-            && !Protection::NoStoreCheck.is_off()
+            && !Sabotage::NoStoreCheck.is_on()
             && let Some(foreign) = foreign_endpoint(known, &self.keys.session(self.id)).await?
         {
             return Ok(Err(Failure::Refused(two_stores(known, foreign, "a lock could have a holder in each").into())));

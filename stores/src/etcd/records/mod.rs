@@ -18,7 +18,7 @@ use crate::election::etcd::CallError;
 use crate::ids::Revision;
 use crate::lock_key::LockKeyName;
 use crate::once::JobName;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::records::{Lookup, Stored, Version};
 
 pub(super) struct RecordKeys {
@@ -56,7 +56,7 @@ impl Records for RecordKeys {
                 // The first claims of a name find no record in either layout, and only one of them may write one.
                 conditions.extend(self.check_layout(&known, name, last).await?.filter(|_| last.is_none()));
             }
-            if write.purpose != WritePurpose::Update && !Protection::NoStoreCheck.is_off() {
+            if write.purpose != WritePurpose::Update && !Sabotage::NoStoreCheck.is_on() {
                 self.check_one_store(&known).await?;
             }
             let written = self.change(&known, conditions, TxnOp::put(key, write.content.as_str(), None)).await?;
@@ -167,7 +167,7 @@ fn stored(kv: &KeyValue) -> Stored<Vec<u8>> {
 
 /// The condition that the record still has this version, or still does not exist: then its revision is 0.
 fn if_unchanged(key: &str, last: Option<Revision>) -> Vec<Compare> {
-    if Protection::NoRunCompare.is_off() {
+    if Sabotage::NoRunCompare.is_on() {
         return Vec::new();
     }
     vec![Compare::mod_revision(key, CompareOp::Equal, last.map_or(0, |last| last.0))]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{LockKind, PING_INTERVAL, RecordKind};
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 use bellwether_core::time::{ClockReading, Instant, WallTime};
 use bellwether_core::timings::{FAILOVER_TIME_MIN, StopTime, Timings, TimingsRequest};
 
@@ -22,7 +22,7 @@ const SESSION_TTL: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Debug)]
 pub struct Bound {
     pub(crate) name: &'static str,
-    pub(crate) controls: &'static [Protection],
+    pub(crate) controls: &'static [Sabotage],
     pub(crate) kind: LockKind,
     pub(crate) lease: Duration,
     pub(crate) answer_validity: Duration,
@@ -179,7 +179,7 @@ const FAILOVER: Bound = Bound {
 /// Without other faults, the search also checks that such a leader keeps its deputy.
 const DEAF: Bound = Bound {
     name: "lease-deaf",
-    controls: &[Protection::NoStoreTest],
+    controls: &[Sabotage::NoStoreTest],
     lease: LONG_LEASE,
     ticks: 10,
     kinds: &[Deafness],
@@ -191,10 +191,10 @@ const DEAF: Bound = Bound {
 pub const SMALL: &[Bound] = &[
     Bound {
         controls: &[
-            Protection::PromiseAlone,
-            Protection::PromiseFromAnswer,
-            Protection::NoPromiseMargin,
-            Protection::NoPromiseWait,
+            Sabotage::PromiseAlone,
+            Sabotage::PromiseFromAnswer,
+            Sabotage::NoPromiseMargin,
+            Sabotage::NoPromiseWait,
         ],
         ..LEASE
     },
@@ -203,26 +203,21 @@ pub const SMALL: &[Bound] = &[
     DEAF,
     Bound { name: "row-deaf", controls: &[], kind: ROW.kind, ..DEAF },
     Bound { name: "etcd-deaf", controls: &[], kind: ETCD.kind, ..DEAF },
-    Bound {
-        name: "two-standbys",
-        controls: &[Protection::AnyPromiseCounts],
-        start: &[Join, Tick, Join, Tick],
-        ..LEASE
-    },
+    Bound { name: "two-standbys", controls: &[Sabotage::AnyPromiseCounts], start: &[Join, Tick, Join, Tick], ..LEASE },
     Bound {
         name: "etcd-frozen-leader",
-        controls: &[Protection::FreeWithoutLock],
+        controls: &[Sabotage::FreeWithoutLock],
         lease: LONG_LEASE,
         start: &[Join, Tick, Step::Freeze(0)],
         ticks: 5,
         reaches: &[EarlySuccessor, SecondDeputy, ResumedTerm, LateWrite, Rewrite],
         ..ETCD
     },
-    Bound { controls: &[Protection::BoundWhenConfirmed, Protection::LongAnswers, Protection::FreeOnSight], ..NAMING },
-    Bound { controls: &[Protection::RewriteWithoutPromise], ..FAILOVER },
+    Bound { controls: &[Sabotage::BoundWhenConfirmed, Sabotage::LongAnswers, Sabotage::FreeOnSight], ..NAMING },
+    Bound { controls: &[Sabotage::RewriteWithoutPromise], ..FAILOVER },
     Bound {
         name: "lease-two-faults",
-        controls: &[Protection::FreeWhenSent, Protection::ReleaseUnnamed, Protection::ResumeKeepsDeputy],
+        controls: &[Sabotage::FreeWhenSent, Sabotage::ReleaseUnnamed, Sabotage::ResumeKeepsDeputy],
         ticks: 7,
         faults: 2,
         fault_ticks: 2,
@@ -230,7 +225,7 @@ pub const SMALL: &[Bound] = &[
     },
     Bound {
         name: "leader-without-store",
-        controls: &[Protection::PromiseAfterRelease, Protection::SameIdAgain],
+        controls: &[Sabotage::PromiseAfterRelease, Sabotage::SameIdAgain],
         lease: LONG_LEASE,
         start: &[Join, Tick, Step::Isolate(0)],
         ticks: 6,
@@ -242,7 +237,7 @@ pub const SMALL: &[Bound] = &[
     },
     Bound {
         name: "frozen-deputy",
-        controls: &[Protection::ReleaseOfOldRecord, Protection::CopiedDeputy],
+        controls: &[Sabotage::ReleaseOfOldRecord, Sabotage::CopiedDeputy],
         start: &[Join, Tick, Step::Freeze(1)],
         fault_ticks: 3,
         ..FAILOVER

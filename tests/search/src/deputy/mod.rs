@@ -11,7 +11,7 @@ mod store;
 
 use std::fmt;
 
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 
 use self::bounds::Sight;
 pub use self::bounds::{Bound, LARGE, SMALL};
@@ -55,11 +55,11 @@ impl crate::Bound for Bound {
         self.name
     }
 
-    fn controls(&self) -> &'static [Protection] {
+    fn controls(&self) -> &'static [Sabotage] {
         self.controls
     }
 
-    fn search(&'static self, control: Option<Protection>) -> Findings {
+    fn search(&'static self, control: Option<Sabotage>) -> Findings {
         // The memos help a breadth-first search less, so only a control uses it.
         let traversal = if control.is_some() { Traversal::BreadthFirst } else { Traversal::DepthFirst };
         checker::search(Search::new(self), control, traversal)

@@ -12,7 +12,7 @@ use bellwether_core::election::{
 };
 use bellwether_core::ids::{Identity, MachineId, OpId, Revision, StreamId, WatchId};
 use bellwether_core::model::CandidateCall;
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 use bellwether_core::time::{ClockReading, Instant};
 
 use crate::deputy::Violation;
@@ -161,7 +161,7 @@ fn react(replica: u8, now: ClockReading, origin: impl Hash, call: impl FnOnce() 
     let mut candidate = catch_unwind(AssertUnwindSafe(call)).map_err(|_| Violation::Panic)?;
     let due = candidate.poll_timeout();
     // That control limits a leader by a promise that has ended already, so it needs a second turn.
-    if due.is_some_and(|at| at <= now.boot) && !Protection::BoundWhenConfirmed.is_off() {
+    if due.is_some_and(|at| at <= now.boot) && !Sabotage::BoundWhenConfirmed.is_on() {
         return Err(Violation::HotLoop);
     }
     let effects = std::iter::from_fn(|| candidate.poll_effect());

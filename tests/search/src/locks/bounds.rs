@@ -1,7 +1,7 @@
 //! What each search covers.
 
 use bellwether_core::model::StoreKind;
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 
 use super::step::Step;
 use super::step::Step::{ChangeServer, Freeze, Lag, Release, Take, Tick};
@@ -10,7 +10,7 @@ use super::step::Step::{ChangeServer, Freeze, Lag, Release, Take, Tick};
 #[derive(Clone, Copy, Debug)]
 pub struct Bound {
     pub(super) name: &'static str,
-    pub(super) controls: &'static [Protection],
+    pub(super) controls: &'static [Sabotage],
     pub(super) kind: StoreKind,
     /// The leases of both processes, in ticks.
     pub(super) leases: [u64; 2],
@@ -103,12 +103,12 @@ pub const SMALL: &[Bound] = &[
     Bound {
         name: "takeover",
         controls: &[
-            Protection::NoSessionEnd,
-            Protection::NoSessionWait,
-            Protection::LocksOutliveSession,
-            Protection::NoAnswerWait,
-            Protection::NoMargin,
-            Protection::LatestSend,
+            Sabotage::NoSessionEnd,
+            Sabotage::NoSessionWait,
+            Sabotage::LocksOutliveSession,
+            Sabotage::NoAnswerWait,
+            Sabotage::NoMargin,
+            Sabotage::LatestSend,
         ],
         start: A_HOLDS,
         left: left(3, [0, 1], 1, 0, 0),
@@ -117,7 +117,7 @@ pub const SMALL: &[Bound] = &[
     },
     Bound {
         name: "sweep",
-        controls: &[Protection::SessionReadFirst],
+        controls: &[Sabotage::SessionReadFirst],
         start: B_HAS_A_SESSION,
         left: left(1, [1, 1], 1, 0, 0),
         reaches: &[Sight::Handover, Sight::LateClaim],
@@ -125,7 +125,7 @@ pub const SMALL: &[Bound] = &[
     },
     Bound {
         name: "deletion",
-        controls: &[Protection::NoAudit],
+        controls: &[Sabotage::NoAudit],
         start: A_HOLDS,
         left: Left { may_delete: true, ..left(4, [0, 1], 0, 0, 0) },
         reaches: &[Sight::Handover, Sight::DeletedClaim],
@@ -133,14 +133,14 @@ pub const SMALL: &[Bound] = &[
     },
     Bound {
         name: "failover",
-        controls: &[Protection::NoServerWait, Protection::NoRewrite, Protection::RewriteOnOpenServer],
+        controls: &[Sabotage::NoServerWait, Sabotage::NoRewrite, Sabotage::RewriteOnOpenServer],
         start: A_HOLDS_UNREPLICATED,
         left: left(2, [0, 1], 1, 0, 1),
         ..POSTGRES
     },
     Bound {
         name: "longer-lease",
-        controls: &[Protection::NoLongestLease],
+        controls: &[Sabotage::NoLongestLease],
         leases: [3, 2],
         start: &[Take(0), Release(0), Tick, Lag, Take(0), Freeze(0), ChangeServer],
         left: left(3, [0, 1], 0, 0, 0),
@@ -148,7 +148,7 @@ pub const SMALL: &[Bound] = &[
     },
     Bound {
         name: "lost-raise",
-        controls: &[Protection::NoShortestLease],
+        controls: &[Sabotage::NoShortestLease],
         leases: [3, 2],
         start: &[Take(1), Release(1), Lag, Take(0), Freeze(0), ChangeServer],
         left: left(3, [0, 1], 0, 0, 0),
@@ -157,7 +157,7 @@ pub const SMALL: &[Bound] = &[
     },
     Bound {
         name: "lost-server-record",
-        controls: &[Protection::NoShortestLease, Protection::NoFirstLease],
+        controls: &[Sabotage::NoShortestLease, Sabotage::NoFirstLease],
         leases: [20, 2],
         start: &[Lag, Take(0), Freeze(0), ChangeServer, Take(1)],
         left: left(15, [0, 0], 0, 0, 0),
@@ -167,11 +167,11 @@ pub const SMALL: &[Bound] = &[
     Bound {
         name: "etcd",
         controls: &[
-            Protection::NoRaftTermCheck,
-            Protection::NoConfirm,
-            Protection::NoSessionMove,
-            Protection::RightBeforeMove,
-            Protection::RevokeBeforeMove,
+            Sabotage::NoRaftTermCheck,
+            Sabotage::NoConfirm,
+            Sabotage::NoSessionMove,
+            Sabotage::RightBeforeMove,
+            Sabotage::RevokeBeforeMove,
         ],
         start: A_HOLDS,
         left: left(3, [0, 1], 1, 0, 1),

@@ -6,7 +6,7 @@ mod shared;
 mod state;
 mod step;
 
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 
 pub use self::bounds::{Bound, LARGE, SMALL};
 use self::bounds::{Order, Sight};
@@ -19,11 +19,11 @@ impl crate::Bound for Bound {
         self.name
     }
 
-    fn controls(&self) -> &'static [Protection] {
+    fn controls(&self) -> &'static [Sabotage] {
         self.controls
     }
 
-    fn search(&'static self, control: Option<Protection>) -> Findings {
+    fn search(&'static self, control: Option<Sabotage>) -> Findings {
         let traversal = match self.order {
             Order::Fixed => Traversal::BreadthFirst,
             Order::Any => Traversal::DepthFirst,

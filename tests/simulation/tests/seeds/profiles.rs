@@ -24,7 +24,7 @@ fn the_same_seed_gives_the_same_run_of_a_job() {
 #[cfg(feature = "sabotage")]
 #[test]
 fn a_change_of_the_view_alone_changes_the_digest() {
-    let planted = simulation::Control::Core(bellwether_core::protections::Protection::HiddenSecondLock);
+    let planted = simulation::Control::Core(bellwether_core::protections::Sabotage::HiddenSecondLock);
     let scenario = Scenario { traces_turns: true, ..Scenario::of_seed(Lock::File, 0, FaultProfile::Successors) };
     let (before, after) = (run(&scenario), run(&Scenario { control: Some(planted), ..scenario }));
     let [old, new] = [&before, &after].map(|it| it.trace.iter().filter(|line| !line.contains(" publishes View ")));

@@ -10,7 +10,7 @@ use crate::election::etcd_lock::EtcdLock;
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::ids::{Epoch, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 
 /// Why this candidate must not lead.
@@ -48,8 +48,8 @@ impl KnownBlocker {
         if self.read_at.is_some_and(|known| at < known) {
             return false;
         }
-        let reset = blockers.reset_in.filter(|marked| *marked >= epoch && !Protection::NoResetMark.is_off());
-        let other_layout = blockers.other_layout && !Protection::NoLayoutCheck.is_off();
+        let reset = blockers.reset_in.filter(|marked| *marked >= epoch && !Sabotage::NoResetMark.is_on());
+        let other_layout = blockers.other_layout && !Sabotage::NoLayoutCheck.is_on();
         self.blocker = reset.map(Blocker::Reset).or_else(|| other_layout.then_some(Blocker::OtherLayout));
         self.read_at = Some(at);
         true

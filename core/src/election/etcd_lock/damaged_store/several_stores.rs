@@ -14,7 +14,7 @@ use crate::election::etcd_lock::requests::{DirectPurpose, OwnStoreUnreachable, S
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::ids::{EndpointId, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// The result of the comparison, and how often it is repeated.
@@ -43,7 +43,7 @@ impl EtcdLock {
     pub fn compare_stores(&mut self, now: ClockReading) {
         let timeout = self.lease_ttl();
         self.damage.comparison.agreement = self.endpoints.agreement(now.boot, timeout);
-        if Protection::NoStoreCheck.is_off() {
+        if Sabotage::NoStoreCheck.is_on() {
             self.damage.comparison.agreement = StoreAgreement::Agreed;
             return;
         }

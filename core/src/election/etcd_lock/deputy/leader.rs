@@ -7,7 +7,7 @@ use crate::election::contract::{LockStatus, LockTask, LockUpdate, Naming};
 use crate::election::etcd::{Call, CandidateKey, CandidateRecord, LockKey, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::ids::{LeaseId, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 
 impl EtcdLock {
@@ -55,7 +55,7 @@ impl EtcdLock {
         } else {
             self.on_own_keys_read(at, lock.as_ref(), key);
         }
-        if !Protection::FreeWithoutLock.is_off() {
+        if !Sabotage::FreeWithoutLock.is_on() {
             self.on_lock_observed(now, at, lock);
         }
     }
@@ -66,7 +66,7 @@ impl EtcdLock {
         let is_held = lock.is_some_and(|lock| lock.create_revision == token && lock.lease.is_some());
         // A write that names a deputy can succeed until the version that it replaces is gone.
         let version = key.as_ref().map_or(at, |key| key.mod_revision);
-        if (is_held || Protection::FreeWithoutLock.is_off()) && version > self.deputy.naming_replaces {
+        if (is_held || Sabotage::FreeWithoutLock.is_on()) && version > self.deputy.naming_replaces {
             self.link
                 .notify(LockUpdate::DeputyNamed(key.as_ref().and_then(CandidateKey::deputy).map(|deputy| deputy.id)));
         }

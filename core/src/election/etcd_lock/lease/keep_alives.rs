@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::election::contract::LeaderDeadlines;
 use crate::ids::RaftTerm;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, Until};
 
 #[derive(Clone, Debug, Default)]
@@ -37,7 +37,7 @@ impl KeepAliveResponse {
     /// Whether the confirming read has the same raft term as this keep-alive. If not, the keep-alive may have been
     /// acknowledged by an etcd leader that was already replaced.
     pub fn has_raft_term(&self, confirming: RaftTerm) -> bool {
-        self.raft_term == confirming || Protection::NoRaftTermCheck.is_off()
+        self.raft_term == confirming || Sabotage::NoRaftTermCheck.is_on()
     }
 }
 

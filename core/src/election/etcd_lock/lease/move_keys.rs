@@ -15,7 +15,7 @@ use crate::election::etcd::{Call, CandidateKey, Header, LockKey, MovedKeys, Oper
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::notice::Notice;
 use crate::ids::{EndpointId, LeaseId, RaftTerm, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// The raft term of a linearizable response. A later grant is applied in this raft term or a newer one. The grant's own
@@ -206,5 +206,5 @@ impl EtcdLock {
 }
 
 fn ignores_raft_terms() -> bool {
-    Protection::NoLeaseMove.is_off() || Protection::NoRaftTermCheck.is_off()
+    Sabotage::NoLeaseMove.is_on() || Sabotage::NoRaftTermCheck.is_on()
 }

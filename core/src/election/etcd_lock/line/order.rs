@@ -14,7 +14,7 @@ use super::observed_line::Ahead;
 use crate::election::etcd::{CandidateKey, LockKey};
 use crate::election::readiness::Readiness;
 use crate::ids::{PodRevision, Priority, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 /// What decides the turn of a candidate, besides its registration.
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ pub struct Rank<'a, R: ?Sized> {
 /// new pods.
 pub fn order_of_claims<R: PartialEq + ?Sized>(line: &[Rank<'_, R>]) -> Vec<usize> {
     let newest = line.iter().rev().find_map(|rank| rank.revision);
-    let newest = newest.filter(|_| !Protection::NoRevisionOrder.is_off());
+    let newest = newest.filter(|_| !Sabotage::NoRevisionOrder.is_on());
     let last_other = line.iter().rposition(|rank| rank.revision.is_some() && rank.revision != newest);
     let since = last_other.map_or(0, |place| place + 1);
     let mut order: Vec<usize> = (0..line.len()).collect();

@@ -2,7 +2,7 @@
 
 use crate::election::etcd::LockKey;
 use crate::ids::{LeaseId, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl ObservedLock {
     /// Forgets the lock key, and ignores its states before this revision. A response that was in flight during a
     /// release would show the lock as still held.
     pub fn forget(&mut self, before: Revision) {
-        let min_revision = if Protection::NoReleaseFloor.is_off() { Revision(0) } else { before };
+        let min_revision = if Sabotage::NoReleaseFloor.is_on() { Revision(0) } else { before };
         *self = Self { known: None, min_revision };
     }
 

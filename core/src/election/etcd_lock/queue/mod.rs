@@ -17,7 +17,7 @@ use super::requests::{SentRequest, StoreAgreement, WatchPurpose};
 use crate::election::etcd::{CandidateKey, Header, Layout, LockKey, Operation, WatchTarget, WatchedChange};
 use crate::election::reason::Reason;
 use crate::ids::{Identity, LeaseId, PodRevision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 pub use absence::QueueAbsence;
 
@@ -74,7 +74,7 @@ impl EtcdLock {
     /// the key, and the candidate must not lead with a key that is being deleted.
     pub(super) fn is_own_place(&self, lock: &LockKey) -> bool {
         let stays = self.place() == Some(lock.create_revision) && !self.pending.is_pending(Operation::Unregister);
-        !self.is_queue() || Protection::NoPlaceCheck.is_off() || stays
+        !self.is_queue() || Sabotage::NoPlaceCheck.is_on() || stays
     }
 
     /// Whether the candidate ahead holds the lock now.
@@ -107,7 +107,7 @@ impl EtcdLock {
     pub(super) fn on_oldest_key_changed(&mut self, now: ClockReading, change: &WatchedChange) {
         let is_next = self.line.is_heir() || self.holds_lock();
         if let WatchedChange::Deleted(at) = change
-            && (self.watches_the_lock() || Protection::AnyDeletionCounts.is_off())
+            && (self.watches_the_lock() || Sabotage::AnyDeletionCounts.is_on())
         {
             self.on_lock_observed(now, *at, None);
         }

@@ -8,7 +8,7 @@ use crate::election::etcd::Call;
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::etcd_lock::lease::Lease;
 use crate::ids::{EndpointId, LeaseId};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 
 /// Which deletes and revokes may be sent now.
@@ -57,7 +57,7 @@ impl EtcdLock {
     /// Whether clients or work may still act on a term of this candidate, so that deletes and revokes must wait. Most
     /// callers check this first, because a waiting revoke ends the renewals, and a waiting delete forbids leading.
     pub fn must_keep_keys(&self) -> bool {
-        self.link.is_relied_on() && (!Protection::HeldDeletedAtOnce.is_off() || self.holds_lock())
+        self.link.is_relied_on() && (!Sabotage::HeldDeletedAtOnce.is_on() || self.holds_lock())
     }
 
     pub(super) fn allowed_deletes(&self) -> AllowedDeletes {

@@ -20,7 +20,7 @@ use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::election::settings::{Held, Recovery, SavedState};
 use crate::ids::{LeaseId, Nonce};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// The state that an earlier process left.
@@ -217,7 +217,7 @@ impl EtcdLock {
     /// Whether another process of this candidate has taken over its lease. That process leads from its own confirmed
     /// renewal on. This process must not use or release anything that is attached to the lease.
     pub(super) fn is_superseded(&self, writer: Option<Nonce>) -> bool {
-        writer.is_some_and(|writer| writer != self.settings.nonce) && !Protection::NoNonceCheck.is_off()
+        writer.is_some_and(|writer| writer != self.settings.nonce) && !Sabotage::NoNonceCheck.is_on()
     }
 
     pub(super) fn on_superseded(&mut self) {

@@ -3,7 +3,7 @@
 use crate::election::etcd::{Call, CandidateKey, LockKey, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::ids::Address;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::ClockReading;
 
 /// What is known about the candidate key of the holder of one lock key.
@@ -35,10 +35,7 @@ fn has_same_holder(earlier: &LockKey, later: &LockKey) -> bool {
 impl EtcdLock {
     pub(in crate::election) fn leader_address(&self) -> Option<&Address> {
         let (known, lock) = (self.leader_address.as_ref()?, self.observed_lock.lock()?);
-        known
-            .address
-            .as_ref()
-            .filter(|_| has_same_holder(&known.of, lock) || Protection::AddressOfEarlierLeader.is_off())
+        known.address.as_ref().filter(|_| has_same_holder(&known.of, lock) || Sabotage::AddressOfEarlierLeader.is_on())
     }
 
     /// Reads the leader's key once for each of its leases, if this candidate has a leader port. A process that resumes

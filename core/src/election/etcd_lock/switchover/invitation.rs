@@ -9,7 +9,7 @@ use crate::election::contract::LockUpdate;
 use crate::election::etcd::{Call, CandidateKey, CandidateRecord, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::ids::{Identity, LeaseId, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 
 /// The successor that a leader waits for, with its key as the leader has found it.
@@ -27,8 +27,7 @@ pub struct Invitation {
 impl Invitation {
     /// `None` if the owner of the key cannot accept: it is of an older version, or in a queue.
     pub fn of(key: &CandidateKey, now: Instant) -> Option<Self> {
-        let record =
-            key.record.clone().filter(|record| record.invited.is_some() && !Protection::NoAcceptance.is_off())?;
+        let record = key.record.clone().filter(|record| record.invited.is_some() && !Sabotage::NoAcceptance.is_on())?;
         Some(Self {
             to: key.identity.clone(),
             lease: key.lease?,

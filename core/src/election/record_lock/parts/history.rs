@@ -2,7 +2,7 @@
 
 use crate::election::record::SharedRecord;
 use crate::ids::{Epoch, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 #[derive(Clone, Debug)]
 pub struct History {
@@ -63,7 +63,7 @@ impl History {
     ) -> Option<(Revision, Revision)> {
         // A response that is as new as everything known must also agree with what was learned while it was under way.
         let floor = if at >= self.floor.store { self.floor } else { when_sent };
-        let of_record = record.filter(|_| !Protection::NoObjectFloor.is_off()).map(|it| (floor.record, it.version));
+        let of_record = record.filter(|_| !Sabotage::NoObjectFloor.is_on()).map(|it| (floor.record, it.version));
         [(floor.store, at)].into_iter().chain(of_record).find(|(seen, shown)| shown < seen)
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::election::contract::LeaderDeadlines;
 use crate::ids::{Revision, Server};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, Until, WallTime};
 use crate::timings::Timings;
 
@@ -66,7 +66,7 @@ impl Hold {
     /// The right counts from when the write was sent, because no other candidate can have seen the write earlier.
     pub fn on_renewed(&mut self, sent: ClockReading) {
         let timings = &self.timings;
-        let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { timings.safety_margin() };
+        let margin = if Sabotage::NoMargin.is_on() { Duration::ZERO } else { timings.safety_margin() };
         let until = Until::from_renewal(sent, timings.lease_ttl(), margin).earlier(timings.stop_time());
         self.renewal = Some((sent.boot, LeaderDeadlines { until, reconnect_by: None, promised: None }));
         self.renew_at = sent.boot.after(self.interval);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::watch::SILENCE_MAX;
 use crate::election::record::{Holder, NotedStandby, SharedRecord};
 use crate::ids::{Identity, Revision, Server};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, WallTime};
 use crate::timings::LEASE_TTL_MAX;
 
@@ -85,7 +85,7 @@ impl ObservedRecord {
         if before.is_some_and(|(known, _)| known == server) {
             return false;
         }
-        let kept = before.filter(|_| Protection::OneWaitForAllServers.is_off() && self.is_old());
+        let kept = before.filter(|_| Sabotage::OneWaitForAllServers.is_on() && self.is_old());
         self.server = Some((server, kept.map_or(now, |(_, since)| since)));
         // The versions of two servers cannot be compared.
         self.forget();
@@ -104,7 +104,7 @@ impl ObservedRecord {
     pub fn is_old(&self) -> bool {
         let server = self.server();
         let written_on = self.record.as_ref().map_or(server.of_new_record(), |record| record.written_on);
-        (written_on != server || self.restored_at().is_some()) && !Protection::NoOldRecords.is_off()
+        (written_on != server || self.restored_at().is_some()) && !Sabotage::NoOldRecords.is_on()
     }
 
     pub fn note_restore(&mut self, now: Instant, record: &SharedRecord) {
@@ -147,7 +147,7 @@ impl ObservedRecord {
             (Some(_), None) | (None, Some(_)) => false,
         };
         let is_deleted = before.is_some_and(|old| record.as_ref().is_none_or(|new| new.uid != old.uid));
-        if is_deleted && !was_last_holder && !Protection::NoWaitAfterDeletion.is_off() {
+        if is_deleted && !was_last_holder && !Sabotage::NoWaitAfterDeletion.is_on() {
             self.note_deletion(now.boot, source);
         }
         self.deleted_holds.retain(|hold| !hold.is_ended_by(record.as_ref()));
@@ -164,7 +164,7 @@ impl ObservedRecord {
     /// this candidate's own counts only until a live holder has noticed the deletion, even with a silent watch.
     fn note_deletion(&mut self, now: Instant, source: Source) {
         let (holder, is_certain) = (self.holder().cloned(), source == Source::Watch);
-        if holder.is_none() && (is_certain || Protection::NoWaitForUnseenHolder.is_off()) {
+        if holder.is_none() && (is_certain || Sabotage::NoWaitForUnseenHolder.is_on()) {
             return;
         }
         // An answer may skip a renewal just before the deletion, or a claim. The lease of that claim is not known.
@@ -195,7 +195,7 @@ impl ObservedRecord {
     fn end_of_dead_holder(&self) -> Option<Instant> {
         let (gone, noticed) = self.gone.as_ref().filter(|_| !self.is_old())?;
         let validity = self.record.as_ref()?.term().filter(|term| term.holder == *gone)?.answer_validity?;
-        Some(if Protection::NoWaitAfterDeath.is_off() { *noticed } else { noticed.after(validity) })
+        Some(if Sabotage::NoWaitAfterDeath.is_on() { *noticed } else { noticed.after(validity) })
     }
 
     /// How long the record is held after its last change. No sidecar asks for more than the limit.
@@ -249,7 +249,7 @@ impl ObservedRecord {
 
 /// When the hold time of a newly seen holder starts. The times that it wrote are not used, because clocks differ.
 fn held_since(now: ClockReading, record: Option<&SharedRecord>) -> Instant {
-    let renewed = record.and_then(|record| record.spec.renewed).filter(|_| Protection::HoldByRenewTime.is_off());
+    let renewed = record.and_then(|record| record.spec.renewed).filter(|_| Sabotage::HoldByRenewTime.is_on());
     let age = renewed.map_or(0, |renewed| now.wall.unix_nanos().saturating_sub(renewed.unix_nanos()));
     now.boot.before(Duration::from_nanos(u64::try_from(age).unwrap_or(0)))
 }

@@ -8,7 +8,7 @@ use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::record::{RecordEffect, RecordError, RecordKind};
 use crate::ids::{Revision, WatchId};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// A watch that has lasted this long is replaced without a pause. Shorter ones are tried about this often in the end.
@@ -73,7 +73,7 @@ impl RecordWatch {
     /// A response has shown a change, which a watch that works reports by this instant.
     pub fn expect_event_by(&mut self, at: Instant) {
         if let State::Open { report_by, .. } = &mut self.state
-            && !Protection::NoWatchCheck.is_off()
+            && !Sabotage::NoWatchCheck.is_on()
         {
             *report_by = at.min(*report_by);
         }
@@ -105,7 +105,7 @@ impl RecordWatch {
     fn next_open_at(&mut self, now: Instant, out: &mut Outbox) -> Instant {
         if let State::Open { opened, .. } = self.state
             && now.since(opened) < USEFUL_DURATION
-            && !Protection::NoWatchPause.is_off()
+            && !Sabotage::NoWatchPause.is_on()
         {
             return opened.after(self.backoff.next_random(&mut out.random));
         }

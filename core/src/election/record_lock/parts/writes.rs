@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::backoff::Backoff;
 use crate::election::record::{RecordWrite, SharedRecord};
 use crate::ids::{OpId, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, WallTime};
 
 /// How many writes are remembered. Failed writes are repeated about three times a second, so this covers most of the
@@ -97,7 +97,7 @@ impl Writes {
     /// The write stays unconfirmed, because the store may have carried it out all the same.
     pub fn on_failure(&mut self) {
         self.in_flight = None;
-        if Protection::NoLateWrites.is_off() {
+        if Sabotage::NoLateWrites.is_on() {
             self.unconfirmed.clear();
         }
     }

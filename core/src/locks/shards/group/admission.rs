@@ -11,7 +11,7 @@ use crate::locks::names::Turn;
 use crate::locks::shard_messages::{NoShare, ShardReply};
 use crate::locks::shards::balance::hash;
 use crate::locks::shards::member::{Admission, Member};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 
 impl Group {
     pub(super) fn on_members_read_sent(&mut self) {
@@ -47,7 +47,7 @@ impl Group {
         let joins_at = match admission {
             Admission::Claiming(_) | Admission::Written(_) | Admission::Admitted(_) => return Ok(admission),
             Admission::Checking(membership) => {
-                let other_of = other_of.filter(|_| !Protection::NoSecondMemberRead.is_off());
+                let other_of = other_of.filter(|_| !Sabotage::NoSecondMemberRead.is_on());
                 return other_of.map_or(Ok(Admission::Admitted(membership)), |of| Err(ShardReply::OtherOf(of)));
             }
             Admission::Delayed(at) => at.max(self.restarts.not_before),

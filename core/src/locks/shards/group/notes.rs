@@ -9,7 +9,7 @@ use crate::locks::member_records::{Failing, MemberState, Note};
 use crate::locks::name::Progress;
 use crate::locks::names::Turn;
 use crate::locks::shards::member::{Admission, Member, give_up};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// Most members that leave have gone by then, and a note would only make all others read twice.
@@ -108,7 +108,7 @@ impl Group {
     }
 
     fn wanted_notes(&self, turn: &Turn<'_>) -> BTreeMap<Option<u16>, Note> {
-        if self.has_old_member() || Protection::NoNotes.is_off() {
+        if self.has_old_member() || Sabotage::NoNotes.is_on() {
             return BTreeMap::new();
         }
         let waits = self.restarts.waits_after_crashes(turn.now.boot).is_some()

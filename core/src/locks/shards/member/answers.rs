@@ -10,7 +10,7 @@ use crate::locks::names::Turn;
 use crate::locks::shard_messages::{ListParameters, ListVersion, SHARED_OWNER, ShardList, ShardReply};
 use crate::locks::shards::reply;
 use crate::locks::unknown_reason::UnknownReason;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// New shards arrive one by one, and each answer lists all. So an answer waits this long for the rest of them.
@@ -99,7 +99,7 @@ impl Answers {
 
     /// When the member ends. It does not while a request waits.
     pub fn silent_at(&self) -> Option<Instant> {
-        let promised_until = Some(self.promised_until).filter(|_| !Protection::NoAnswerWait.is_off());
+        let promised_until = Some(self.promised_until).filter(|_| !Sabotage::NoAnswerWait.is_on());
         self.waiting.is_none().then(|| promised_until.map_or(self.kept_until, |until| until.max(self.kept_until)))
     }
 

@@ -4,7 +4,7 @@ use super::{Member, Yielding, give_up};
 use crate::ids::Revision;
 use crate::locks::name::Progress;
 use crate::locks::names::Turn;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -66,7 +66,7 @@ impl Member {
     /// A member that gets no share gives up its membership, which older programs see too. It does so only with its last
     /// shard, because the membership keeps another `of` out. Returns whether it has.
     pub fn withdraw(&mut self, turn: &mut Turn<'_>) -> bool {
-        let has_stopped = self.has_stopped(turn.now.boot) || Protection::EarlyMembershipRelease.is_off();
+        let has_stopped = self.has_stopped(turn.now.boot) || Sabotage::EarlyMembershipRelease.is_on();
         let is_due = has_stopped && self.withdraws() && self.admission.index().is_some();
         if is_due {
             self.release_membership(turn);

@@ -18,7 +18,7 @@ use crate::locks::ids::{GroupName, LockName, SessionId};
 use crate::locks::messages::LockNotice;
 use crate::locks::name::{Name, Progress};
 use crate::locks::names::Turn;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -187,7 +187,7 @@ impl Member {
         let terms = |shards: Vec<(u16, Shard)>| shards.into_iter().map(|(index, it)| (index, it.token)).collect();
         let now = turn.now.boot;
         if !known.is_empty() {
-            let until = if Protection::NoShardWait.is_off() { now } else { self.answers.promised_until };
+            let until = if Sabotage::NoShardWait.is_on() { now } else { self.answers.promised_until };
             self.stopping.push(Stopping::new(terms(known), until, self.stop_within.map(|time| now.after(time))));
             self.answers.change = ListChange::Loss;
         }

@@ -8,7 +8,7 @@ use crate::ids::Revision;
 use crate::locks::messages::LockNotice;
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::StoppingShard;
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// Terms that began to stop together. No further answer has them under `shards`.
@@ -41,8 +41,8 @@ impl Member {
     pub fn on_stopped(&mut self, now: Instant, version: u64, busy: &BTreeSet<u16>) {
         let mut stopped = Vec::new();
         for stopping in &mut self.stopping {
-            if stopping.left_out_in.is_some_and(|first| first <= version) || Protection::NoStoppedVersion.is_off() {
-                let has_stopped = |term: &mut (u16, _)| !busy.contains(&term.0) || Protection::NoBusy.is_off();
+            if stopping.left_out_in.is_some_and(|first| first <= version) || Sabotage::NoStoppedVersion.is_on() {
+                let has_stopped = |term: &mut (u16, _)| !busy.contains(&term.0) || Sabotage::NoBusy.is_on();
                 stopped.extend(stopping.terms.extract_if(.., has_stopped));
             }
         }
@@ -61,7 +61,7 @@ impl Member {
     /// The owner lives, so the shards whose work has not stopped stay its own for another `valid_for`.
     pub fn keep_stopping(&mut self, turn: &Turn<'_>, valid_for: Duration) {
         let waits_anyway = self.answers.reports_stops && !turn.cx.is_running();
-        for stopping in self.stopping.iter_mut().filter(|_| !Protection::NoStopWithin.is_off()) {
+        for stopping in self.stopping.iter_mut().filter(|_| !Sabotage::NoStopWithin.is_on()) {
             stopping.until = stopping.kept_until(turn, valid_for, waits_anyway);
         }
     }

@@ -502,8 +502,8 @@ macro_rules! rule {
             #[cfg(feature = "sabotage")]
             #[test]
             fn control() {
-                use bellwether_core::protections::Protection;
-                Protection::turn_off(Some(Protection::$protection));
+                use bellwether_core::protections::Sabotage;
+                Sabotage::turn_on(Some(Sabotage::$protection));
                 assert!(!$scenario);
             }
         }

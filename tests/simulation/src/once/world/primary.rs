@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bellwether_core::ids::{Revision, Server, Uid};
 use bellwether_core::model::next_row_version;
 use bellwether_core::once::JobRecord;
-use bellwether_core::protections::Protection;
+use bellwether_core::protections::Sabotage;
 use bellwether_core::records::{Lookup, Unchanged, Version};
 use bellwether_core::time::WallTime;
 
@@ -40,7 +40,7 @@ impl Primary {
     /// The number and the version of a write with this condition. `None`: it does not hold.
     pub(super) fn admit(&self, unchanged: &Unchanged, clock: WallTime) -> Option<(u64, Version)> {
         let last = self.log.back().map(|last| &last.stored.version);
-        let is_unchanged = unchanged.version.as_ref() == last || Protection::NoRunCompare.is_off();
+        let is_unchanged = unchanged.version.as_ref() == last || Sabotage::NoRunCompare.is_on();
         let (number, millis) = (self.writes + 1, clock.unix_nanos() / 1_000_000);
         let (uid, version) = last.map_or_else(
             || (Uid(format!("uid-{number}").into()), Revision(millis)),

@@ -19,7 +19,7 @@ use crate::election::etcd_lock::requests::WatchPurpose;
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::{ClaimResult, Notice};
 use crate::ids::{EndpointId, Revision};
-use crate::protections::Protection;
+use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
 use held_key::KnownHeldKey;
 use waits::Waits;
@@ -46,7 +46,7 @@ impl EtcdLock {
     pub fn claim_guard(&self) -> Option<ClaimGuard> {
         // The keys of a short lease move to a long one.
         let ttl = self.last_keep_alive()?.ttl.max(self.lease_ttl());
-        Some(ClaimGuard { place: self.place()?, ttl }).filter(|_| !Protection::NoHeldKey.is_off())
+        Some(ClaimGuard { place: self.place()?, ttl }).filter(|_| !Sabotage::NoHeldKey.is_on())
     }
 
     /// Since when the lock is free for claims. `None` while it is held, or while a `held` key is in the way.
@@ -120,7 +120,7 @@ impl EtcdLock {
             && self.damage.deleted.held_key.current() == Some(held)
             && self.damage.deleted.waits.for_held_key().is_none()
         {
-            let wait = if Protection::NoHeldWait.is_off() { Duration::ZERO } else { held.ttl };
+            let wait = if Sabotage::NoHeldWait.is_on() { Duration::ZERO } else { held.ttl };
             self.damage.deleted.waits.wait_for_held_key(held, now.boot.after(wait));
             self.report(Notice::LockKeyDeleted { wait });
         }
@@ -129,7 +129,7 @@ impl EtcdLock {
     /// This candidate has registered again with the same lease, because somebody had deleted its key.
     pub fn on_own_key_deleted(&mut self, now: ClockReading, registered: Revision) {
         // The deputy's release deletes the key of its leader, which must not keep that one from leading for a long lease.
-        if self.is_queue() || self.lease_use() == Some(LeaseUse::LedWithDeputy) || Protection::NoOwnKeyWait.is_off() {
+        if self.is_queue() || self.lease_use() == Some(LeaseUse::LedWithDeputy) || Sabotage::NoOwnKeyWait.is_on() {
             return;
         }
         let granted = self.last_keep_alive().map(|keep_alive| keep_alive.ttl);
@@ -180,7 +180,7 @@ impl EtcdLock {
     /// Writes the `held` key if a leader's confirm has just shown that it is missing. Somebody may have deleted it, and
     /// a term that Bellwether 0.3 has begun has none.
     pub fn restore_held_key(&mut self, now: ClockReading) {
-        let is_possible = !self.damage.deleted.is_denied && !self.is_queue() && !Protection::NoHeldKey.is_off();
+        let is_possible = !self.damage.deleted.is_denied && !self.is_queue() && !Sabotage::NoHeldKey.is_on();
         if is_possible
             && self.must_confirm()
             && self.damage.deleted.held_key.current().is_none()
