@@ -206,6 +206,7 @@ impl EtcdLock {
         self.keep_lease_and_keys(now);
         // These writes compare the candidate key's version, so they must see a move that has just begun, and wait.
         self.update_candidate_key(now);
+        // The claim follows the lease and the keys, because it waits while a move or a deleted key is unresolved.
         self.observe_and_claim(now);
         // These reads come after the claim, because a failover waits for the claim.
         self.advance_switchover(now); // Only for a switchover.
