@@ -1,4 +1,4 @@
-//! Another program competes for the lock key as docs/formats.md says. It knows no other key.
+//! Another program competes for the lock key as stores/FORMATS.md says. It knows no other key.
 
 use std::time::Duration;
 
