@@ -245,10 +245,12 @@ fn all_ways_show_the_same_in_http_2() -> Result<()> {
 }
 
 #[test]
-fn the_manual_names_each_difference() -> Result<()> {
-    let manual = read("docs/limits.md")?.split_whitespace().collect::<Vec<_>>().join(" ");
+fn the_list_of_changes_explains_each_difference() -> Result<()> {
+    let text = read("tests/leader_port/situations.txt")?;
+    let comments = text.lines().filter_map(|line| line.strip_prefix('#'));
+    let list = comments.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ");
     let phrases = situations()?.into_iter().flat_map(|situation| situation.differences).map(|it| it.phrase);
-    let missing: BTreeSet<_> = phrases.filter(|phrase| !manual.contains(phrase)).collect();
-    ensure!(missing.is_empty(), "docs/limits.md lacks {missing:#?}");
+    let missing: BTreeSet<_> = phrases.filter(|phrase| !list.contains(phrase)).collect();
+    ensure!(missing.is_empty(), "the list at the top of situations.txt lacks {missing:#?}");
     Ok(())
 }
