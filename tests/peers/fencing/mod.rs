@@ -1,5 +1,5 @@
-//! `docs/fencing.md`: in each example, an old leader is paused between reading its term and writing. A control does the
-//! same without the guard.
+//! `docs/fencing.md` and `examples/fencing`: in each example, an old leader is paused between reading its term and
+//! writing. A control does the same without the guard.
 
 mod etcd;
 mod object_storage;
@@ -16,7 +16,7 @@ use crate::script::{PAUSE, Script, ScriptResult};
 
 /// The examples that the tests here run. Other examples in the document would not be tested, although it says that all
 /// are.
-const RUN: [&str; 15] = [
+const RUN: [&str; 13] = [
     "etcd-write",
     "etcd-write.py",
     "pg-fence",
@@ -25,13 +25,11 @@ const RUN: [&str; 15] = [
     "pg-lock-write",
     "pg-named-write",
     "pg-options",
-    "pg-shard-fence",
     "pg-shard-write",
     "pg-table",
     "pg-transaction",
     "pg-trigger",
     "read-term",
-    "s3-write",
 ];
 
 pub fn fencing() -> Result<Document> {

@@ -9,10 +9,11 @@ use support::ports::free_loopback_address;
 use support::{Process, wait_for};
 use tempfile::TempDir;
 
-use super::{FencedWrite, fencing, run};
+use super::{FencedWrite, run};
 use crate::fixture::LeaderAndStandby;
 use crate::script::Script;
 
+const FUNCTIONS: &str = include_str!("../../../examples/fencing/s3.sh");
 const ACCESS_KEY: &str = "tester";
 const SECRET_KEY: &str = "not-a-secret";
 
@@ -58,9 +59,9 @@ impl Storage {
         .into()
     }
 
-    /// Runs a script that can use the functions of the document.
+    /// Runs a script that can use the functions of the example.
     fn say(&self, text: &str) -> Result<String> {
-        let text = format!("{}\n{text}", fencing()?.example("s3-write")?);
+        let text = format!("{FUNCTIONS}\n{text}");
         let ended = Script::start(&text, &[], &self.environment())?.wait()?;
         ensure!(ended.code == Some(0), "{ended:?}");
         Ok(ended.out)
@@ -74,12 +75,11 @@ const BEGIN: &str =
 #[tokio::test]
 async fn object_storage_refuses_what_a_paused_old_leader_writes() -> Result<()> {
     let storage = Storage::start()?;
-    let (document, environment) = (fencing()?, storage.environment());
-    let given = document.example("s3-write")?;
+    let environment = storage.environment();
     // When the write is refused, the script reads the object again. It must not find that it may write now.
     let write =
         "echo $name >content; s3_write $BUCKET/state content && exit 0; s3_read $BUCKET/state && exit 6; exit 1";
-    let guarded = FencedWrite { given, before: BEGIN, write, files: &[], environment: &environment };
+    let guarded = FencedWrite { given: FUNCTIONS, before: BEGIN, write, files: &[], environment: &environment };
     let write = "echo $name >content; s3 -f -T content $BUCKET/unguarded";
     let unguarded = FencedWrite { before: "", write, ..guarded };
     let mut fixture = LeaderAndStandby::start().await?;

@@ -11,6 +11,7 @@ use super::postgres::{application, server};
 use super::postgres_lock::{PAUSE, join, paused_in_the_middle};
 use crate::script::{Script, ScriptResult};
 
+const FENCE: &str = include_str!("../../../examples/fencing/shards.sql");
 /// The hash of the item that owners book. Its shard is 31 of 32, and 15 of 16.
 const ITEM: u64 = 31;
 const REFUSAL: &str = "the fence of tenants refuses";
@@ -30,7 +31,7 @@ const fn hold(index: u64, of: u64, term: u64) -> Hold {
 
 fn fenced_server() -> Result<Postgres> {
     let (postgres, document) = (server()?, fencing()?);
-    postgres.sql(&[document.example("pg-table")?, document.example("pg-shard-fence")?].concat())?;
+    postgres.sql(&[document.example("pg-table")?, FENCE].concat())?;
     postgres.sql("CREATE TABLE booking (fence text, term bigint); GRANT ALL ON booking TO reports")?;
     Ok(postgres)
 }
