@@ -118,7 +118,7 @@ mod soak {
 
     /// The number in the last column of this row of the manual's table, in KiB.
     fn documented(row: &str) -> Result<usize> {
-        let page = include_str!("../../docs/named-locks.md");
+        let page = include_str!("../../docs/benchmarks.md");
         let line = page.lines().find(|line| line.starts_with(&format!("| {row}"))).context("there is no such row")?;
         Ok(line.rsplit('|').nth(1).context("the row has no cells")?.trim().parse::<usize>()? * 1024)
     }

@@ -5,9 +5,11 @@ use anyhow::{Context as _, Result};
 use crate::document::Document;
 use crate::scenario::Scenario;
 
-/// A recipe of docs/named-locks.md. The nodes lack its application, so the migration is `bellwether` with this argument.
+/// A recipe of docs/named-locks.md, or the hook of the library chart's README. The nodes lack its application, so the
+/// migration is `bellwether` with this argument.
 pub fn migration(recipe: &str, argument: &str) -> Result<String> {
-    let recipe = Document::read("named-locks.md")?.example(recipe)?.to_owned();
+    let page = if recipe == "hook" { "../charts/bellwether-lib/README.md" } else { "named-locks.md" };
+    let recipe = Document::read(page)?.example(recipe)?.to_owned();
     let recipe = recipe.replace("shop:1.4", concat!("bellwether:", env!("CARGO_PKG_VERSION")));
     Ok(recipe.replace("./manage.py, migrate", &format!("bellwether, {argument}")))
 }
