@@ -73,6 +73,8 @@ const SHELLS: [&str; 6] = ["ash", "bash", "dash", "ksh", "sh", "zsh"];
 
 /// The command line of `bellwether exec`.
 #[derive(clap::Args, Clone, Debug)]
+// `exec` reads the flag only to refuse it with a reason.
+#[command(mut_arg("never_lead", |flag| flag.hide(true)))]
 pub struct ExecFlags {
     #[command(flatten)]
     run: RunFlags,

@@ -1,6 +1,6 @@
 //! Generates docs/cli.md from the definition of the command line. `make generate` writes the page.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::{env, fs};
 
 use anyhow::{Result, ensure};
@@ -14,7 +14,7 @@ const INTRODUCTION: &str = "\
 This page has the same content as `bellwether COMMAND --help`. If you set a flag and its environment variable, the flag wins.";
 
 /// The command under which each row of a table stands. Later commands link there instead of repeating the row.
-type ListedRows = HashMap<String, String>;
+type ListedRows = BTreeMap<String, String>;
 
 #[test]
 fn the_reference_in_the_manual_is_up_to_date() -> Result<()> {
@@ -63,15 +63,29 @@ fn flags(command: &Command, listed: &mut ListedRows) -> Vec<String> {
         let row = flag_row(flag);
         let first = listed.entry(row.clone()).or_insert_with(|| name.to_owned());
         match flag.get_long().filter(|_| first != name) {
-            Some(long) => add_to_group(&mut shared, first, format!("`--{long}`")),
+            Some(_) => add_to_group(&mut shared, first, row),
             None => add_to_group(&mut own, flag.get_help_heading().unwrap_or("Options"), row),
         }
     }
-    let shared = shared.into_iter().map(|(first, flags)| {
-        format!("`bellwether {name}` also accepts these flags of {}: {}.", link(&first), flags.join(", "))
-    });
+    let shared = shared.into_iter().map(|(first, flags)| inherited(name, &first, &flags, listed));
     let own = own.into_iter().map(|(heading, rows)| format!("### {name}: {heading}\n\n{}", table("Flag", rows)));
     own.chain(shared).collect()
+}
+
+/// Names the rows that a command shares with `first`, or those that it lacks if they are fewer.
+fn inherited(name: &str, first: &str, shared: &[String], listed: &ListedRows) -> String {
+    let of_first = listed.iter().filter(|(row, command)| *command == first && row.starts_with("| `--"));
+    let lacking: Vec<_> = of_first.map(|(row, _)| row.clone()).filter(|row| !shared.contains(row)).collect();
+    let names = |rows: &[String]| {
+        let flags = rows.iter().filter_map(|row| row.split(['`', ' ', '[']).find(|word| word.starts_with("--")));
+        flags.map(|flag| format!("`{flag}`")).collect::<Vec<_>>().join(", ")
+    };
+    let (start, first) = (format!("`bellwether {name}` also accepts"), link(first));
+    match lacking.len() {
+        0 => format!("{start} all flags of {first}."),
+        few if few < shared.len() => format!("{start} all flags of {first} except {}.", names(&lacking)),
+        _ => format!("{start} these flags of {first}: {}.", names(shared)),
+    }
 }
 
 /// Groups keep the order of the help.
