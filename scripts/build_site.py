@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
 INDEX = DOCS / "README.md"
 RUNBOOKS = DOCS / "runbooks/README.md"
-ENTRY = re.compile(r"( *)\* \[(.+?)\]\((.+?\.md)\)")
+ENTRY = re.compile(r"( *)(?:\*|\d\.) \[(.+?)\]\((.+?\.md)\)")
 # Code comes first, so that something like `calls[0](x)` is not taken for a link.
 CODE_OR_LINK = re.compile(r"```.*?```|`[^`]*`|\]\((?P<path>[^):#\s]+)(?P<anchor>#[^)\s]*)?\)", re.DOTALL)
 

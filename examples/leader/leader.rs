@@ -1,4 +1,15 @@
 //! Work that only the leading replica does. Copy this file, and replace the body of `work`.
+//!
+//! The work starts from its beginning in each term, and the program exits when the work returns or fails. It needs
+//! these dependencies:
+//!
+//! ```toml
+//! anyhow = "1"
+//! http-body-util = "0.1"
+//! hyper-util = { version = "0.1", features = ["client-legacy", "http1", "tokio"] }
+//! serde_json = "1"
+//! tokio = { version = "1", features = ["macros", "rt", "time"] }
+//! ```
 
 use std::future::{Future, poll_fn};
 use std::{env, pin::pin, task::Poll, time::Duration};

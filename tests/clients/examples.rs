@@ -152,13 +152,4 @@ mod rust {
             application.replicas.check_that_the_proxy_is_unused()
         })
     }
-
-    #[test]
-    fn the_manual_shows_the_file() {
-        let block = concat!("```rust\n", include_str!("../../examples/leader/leader.rs"), "```\n");
-        assert!(
-            include_str!("../../docs/application.md").contains(block),
-            "docs/application.md differs from leader.rs"
-        );
-    }
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
 use support::Proxy;
 use support::etcd::security::authority;
 use support::etcd::{ClientTls, EtcdCluster, EtcdOptions};
@@ -25,7 +26,7 @@ impl EtcdWithUsers {
     pub fn start(scenario: &Scenario, setup: &str, folder: &Path, options: EtcdOptions) -> Result<Self> {
         let mut etcd = block_on(EtcdCluster::start(EtcdOptions { tls: ClientTls::Mutual, ..options }))?;
         let host = scenario.address_of_this_machine()?;
-        let server = authority(&etcd)?.server(&["127.0.0.1", "localhost", "etcd.example.com", &host.to_string()])?;
+        let server = authority(&etcd)?.server(&["127.0.0.1", "localhost", &host.to_string()])?;
         fs::write(etcd.path("server.crt"), server.cert_pem)?;
         fs::write(etcd.path("server.key"), server.key_pem)?;
         let client = authority(&etcd)?.client("web")?;
@@ -44,11 +45,11 @@ impl EtcdWithUsers {
         Ok(Self { proxies: (0..etcd.size()).map(proxy).collect::<Result<_>>()?, cluster: etcd })
     }
 
-    /// Also creates the Secrets that the page's chart values name.
+    /// Also creates the Secrets that the values in docs/kubernetes.md name.
     pub fn start_for_the_chart(scenario: &Scenario, options: EtcdOptions) -> Result<Self> {
         let folder = TempDir::new()?;
         let etcd = Self::start(scenario, "The Helm chart", folder.path(), options)?;
-        let secrets = Document::read("etcd.md")?.example("secrets")?.replace("shop", &scenario.namespace);
+        let secrets = Document::read("kubernetes.md")?.example("secrets")?.to_owned();
         scenario.shell(&format!("cd '{}'\n{secrets}", folder.path().display()))?;
         Ok(etcd)
     }
@@ -77,10 +78,11 @@ fn grants(setup: &str) -> Result<String> {
 #[test]
 fn the_manual_s_grants_cover_the_chart_s_election_and_no_other() -> Result<()> {
     let scenario = Scenario::begin("the chart on an etcd with users")?;
-    let (page, folder) = (Document::read("etcd.md")?, TempDir::new()?);
+    let (page, folder) = (Document::read("kubernetes.md")?, TempDir::new()?);
     let etcd = EtcdWithUsers::start_for_the_chart(&scenario, EtcdOptions::fast())?;
     let values = folder.path().join("values.yaml");
-    fs::write(&values, etcd.put_into(page.example("values")?))?;
+    let example: Value = serde_norway::from_str(&etcd.put_into(page.example("values")?))?;
+    fs::write(&values, json!({"etcd": example["etcd"]}).to_string())?;
     scenario.install(&["--set=replicas=1", "--values", values.to_str().context("the path is text")?])?;
     scenario.wait_for_leader(|_| true)?;
 

@@ -1,4 +1,4 @@
-//! The trial etcd as the README installs it, when its node is drained.
+//! The trial etcd as the tutorial installs it, when its node is drained.
 
 use std::thread;
 use std::time::Duration;
@@ -17,9 +17,10 @@ pub fn provide_volume(scenario: &Scenario, nodes: &[&str]) -> Result<()> {
     local_volume(scenario, &format!("data-{ETCD}"), nodes).map(drop)
 }
 
-fn install_as_in_the_readme(scenario: &Scenario) -> Result<()> {
-    let install = include_str!("../../README.md").lines().find(|line| line.starts_with("helm install "));
-    let install = install.context("the README installs nothing")?;
+fn install_as_in_the_tutorial(scenario: &Scenario) -> Result<()> {
+    let page = include_str!("../../docs/tutorial-kubernetes.md");
+    let install = page.lines().find(|line| line.starts_with("helm install "));
+    let install = install.context("the tutorial installs nothing")?;
     scenario.shell(&format!("{install} --set timings.leaseTtl={}s", LEASE.as_secs()))?;
     scenario.wait_for_leader(|_| true).map(drop)
 }
@@ -37,11 +38,11 @@ fn wait_for_recovery(scenario: &Scenario) -> Result<()> {
 fn after_a_drain_the_election_recovers_when_etcd_has_moved_with_its_volume_or_its_node_is_back() -> Result<()> {
     let moving = Scenario::begin("the trial etcd's node is drained; its volume can move")?;
     provide_volume(&moving, &["node-1", "node-2"])?;
-    install_as_in_the_readme(&moving)?;
+    install_as_in_the_tutorial(&moving)?;
     let node = moving.kubectl(&["get", "pod", ETCD, "-o", "jsonpath={.spec.nodeName}"])?;
     let tied = Scenario::begin("the trial etcd's node is drained; its volume cannot move")?;
     provide_volume(&tied, &[&node])?;
-    install_as_in_the_readme(&tied)?;
+    install_as_in_the_tutorial(&tied)?;
 
     let (of_moving, of_tied) = (moving.watch(POLL_INTERVAL)?, tied.watch(POLL_INTERVAL)?);
     with_node_drained(&moving, &node, || {

@@ -1,6 +1,9 @@
 //! The README and the tutorial for Kubernetes, with their commands as they stand there.
 
 use anyhow::Result;
+use support::Proxy;
+use support::etcd::EtcdServer;
+use support::rig::block_on;
 use support::tutorial::Tutorial;
 
 use crate::scenario::Scenario;
@@ -16,7 +19,14 @@ const SETTLED: &str = r#"
 
 #[test]
 fn the_commands_of_the_readme_print_what_it_shows() -> Result<()> {
-    follow(&Scenario::begin("README.md")?)
+    let scenario = Scenario::begin("README.md")?;
+    let etcd = block_on(EtcdServer::start())?;
+    // The server listens on loopback, which pods cannot reach.
+    let proxy = Proxy::start_on((scenario.address_of_this_machine()?, 0).into(), etcd.client_address(0).parse()?)?;
+    let tutorial = Tutorial::read(scenario.title)?;
+    let script = tutorial.script(SETTLED).replace("registry.example.com", "");
+    let script = script.replace("etcd-0:2379,http://etcd-1:2379,http://etcd-2:2379", &proxy.address().to_string());
+    tutorial.check(&scenario.shell(&script)?)
 }
 
 #[test]

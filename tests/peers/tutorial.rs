@@ -1,14 +1,18 @@
-//! `docs/tutorial-local.md`, with its commands as they stand there. A network of its own has the ports that they name.
+//! `docs/tutorial-local.md` and the README's request, with their commands as they stand there. A network of its own has
+//! the ports that the tutorial names.
 
 use std::env;
 use std::os::unix::fs::symlink;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
+use support::Sidecar;
 use support::etcd::etcd_binary;
 use support::lab::{self, Lab};
+use support::sidecar::LockStore;
 use support::tutorial::Tutorial;
 use tempfile::TempDir;
 
+use crate::document::Document;
 use crate::script::Script;
 
 /// Each standby that was started has registered.
@@ -31,4 +35,20 @@ fn the_commands_of_the_tutorial_print_what_it_shows() -> Result<()> {
         let ended = Script::start(&tutorial.script(SETTLED), &[], &environment)?.wait()?;
         tutorial.check(&ended.out).context(ended.err)
     })
+}
+
+#[test]
+fn the_request_of_the_readme_acts_only_on_the_leader() -> Result<()> {
+    let store = LockStore::file()?;
+    let options = |name| store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&["--lease-ttl", "1h"]);
+    let (leader, _term) = Sidecar::start_leader(&options("a"))?;
+    let standby = Sidecar::start_standby(&options("b"), "a")?;
+    // A busy machine may need longer than the README allows.
+    let request = Document::read("../README.md")?.example("ask")?.replace("--max-time 0.5", "--max-time 60");
+    let output = |sidecar: &Sidecar| -> Result<String> {
+        let request = request.replace("localhost:4040", &sidecar.http().to_string());
+        Ok(Script::start(&request, &[], &[])?.wait()?.out)
+    };
+    ensure!(output(&leader)?.contains("This replica leads") && output(&standby)?.is_empty());
+    Ok(())
 }

@@ -1,4 +1,4 @@
-# Each entry is a release: the checklist's values with `begins`. Each setting under `changes` is applied alone, and rolled back.
+# Each entry is a release: the manual's values with `begins`. Each setting under `changes` is applied alone, and rolled back.
 # A value has a valid and a wrong setting where both exist. The test need not know which is which. stores.rs replaces the words with `$`.
 - begins: {}
   changes:

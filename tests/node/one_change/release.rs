@@ -1,4 +1,4 @@
-//! A release of the production checklist that is deployed as by Argo CD: rendered without the cluster, and applied.
+//! A release of the manual's values for production, deployed as by Argo CD: rendered without the cluster, and applied.
 
 use std::fs;
 use std::path::PathBuf;
@@ -42,19 +42,19 @@ pub struct Release {
 }
 
 impl Release {
-    /// Installs nothing yet. `begins` replaces some of the checklist's values.
+    /// Installs nothing yet. `begins` replaces some of the manual's values.
     pub fn prepare(title: &'static str, begins: &Value) -> Result<Self> {
         let scenario = Scenario::begin(title)?.with_monitoring_kinds()?;
         let (stores, files) = (Stores::start(&scenario)?, TempDir::new()?);
-        let mut checklist: Value = serde_norway::from_str(Document::read("production.md")?.example("values")?)?;
-        checklist["etcd"]["endpoints"] = json!(["$ETCD", "$ETCD_2", "$ETCD_3"]);
+        let mut manual: Value = serde_norway::from_str(Document::read("kubernetes.md")?.example("values")?)?;
+        manual["etcd"]["endpoints"] = json!(["$ETCD", "$ETCD_2", "$ETCD_3"]);
         let mut begins = begins.clone();
         if begins.get("etcd").is_some_and(Value::is_null) {
-            for values in [&mut begins, &mut checklist] {
+            for values in [&mut begins, &mut manual] {
                 values.as_object_mut().context("the values are no mapping")?.remove("etcd");
             }
         }
-        for (name, values) in [("checklist", checklist), ("begins", begins)] {
+        for (name, values) in [("manual", manual), ("begins", begins)] {
             fs::write(files.path().join(name), stores.fill_in(&values.to_string()))?;
         }
         Ok(Self { scenario, chart: chart(), stores, files })
@@ -122,7 +122,7 @@ impl Release {
 
     pub fn apply(&self, changes: &[(&str, Value)]) -> Result<()> {
         let folder = self.files.path().display();
-        let mut arguments = [format!("{folder}/checklist"), APPLICATION.to_owned(), format!("{folder}/begins")]
+        let mut arguments = [format!("{folder}/manual"), APPLICATION.to_owned(), format!("{folder}/begins")]
             .map(|file| format!("--values={file}"))
             .to_vec();
         arguments

@@ -1,4 +1,4 @@
-# Replaces the application in the values of docs/production.md. The policy keeps the nodes from asking a registry for a mistyped image.
+# Replaces the application in the values of docs/kubernetes.md. The policy keeps the nodes from asking a registry for a mistyped image.
 image: {registry: "", pullPolicy: Never}
 containers:
   - name: app

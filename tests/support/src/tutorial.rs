@@ -21,8 +21,8 @@ struct Step {
 }
 
 impl Tutorial {
-    /// Reads a page of the repository. Steps that call `make` are left out, because the tests have built the binary and
-    /// the image already.
+    /// Reads a page of the repository. Steps that call `make` or `docker` are left out, because the tests have built
+    /// the binary and the image already.
     ///
     /// # Errors
     /// When the page cannot be read, or promises no output.
@@ -40,7 +40,8 @@ impl Tutorial {
                 _ => {}
             }
         }
-        steps.retain(|step| !step.commands.lines().any(|line| line.starts_with("make ")));
+        steps
+            .retain(|step| !step.commands.lines().any(|line| line.starts_with("make ") || line.starts_with("docker ")));
         ensure!(steps.iter().any(|step| !step.output.is_empty()), "the page promises no output");
         Ok(Self(steps))
     }

@@ -1,4 +1,4 @@
-//! What happens to one release in an ordinary week, with the settings of docs/production.md.
+//! What happens to one release in an ordinary week, with the values of docs/kubernetes.md.
 //!
 //! In each step, two pods never work, nobody repairs anything, and the work resumes soon after a pod and the store are up.
 //! `make soak ONLY=ordinary_week` prints how long no work was done.

@@ -27,9 +27,9 @@ impl Store {
         Ok(Self::Etcd(Box::new(EtcdWithUsers::start_for_the_chart(scenario, options)?)))
     }
 
-    /// The checklist's example values, for this store.
+    /// The manual's values for production, for this store.
     pub fn values(&self) -> Result<Value> {
-        let mut values: Value = serde_norway::from_str(Document::read("production.md")?.example("values")?)?;
+        let mut values: Value = serde_norway::from_str(Document::read("kubernetes.md")?.example("values")?)?;
         match self {
             Self::Etcd(etcd) => {
                 values["etcd"]["endpoints"] =

@@ -1,4 +1,4 @@
-# Replaces the application in the values of docs/production.md.
+# Replaces the application in the values of docs/kubernetes.md.
 # It asks before each piece of work, and works only while the response is valid.
 image: {registry: ""}
 podSecurityContext: {fsGroup: 1000}

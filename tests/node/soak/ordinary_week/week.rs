@@ -66,7 +66,7 @@ impl Week {
         Ok(Self { scenario, store, journal, steps: 0, checked_until: Journal::now()?, node_died_at: None })
     }
 
-    /// A file with the checklist's values, and the argument that names it.
+    /// A file with the manual's values, and the argument that names it.
     fn values(&self) -> Result<(NamedTempFile, String)> {
         let file = NamedTempFile::new()?;
         fs::write(&file, self.store.values()?.to_string())?;
@@ -80,7 +80,7 @@ impl Week {
         self.scenario.apply_rendered(&chart(), &[values, APPLICATION.to_owned(), change.to_owned()])
     }
 
-    /// Installs the checklist's values, and runs its two checks.
+    /// Installs the manual's values, and runs the checklist's two checks.
     pub fn install(&self, changes: &[&str]) -> Result<Up> {
         let (_file, values) = self.values()?;
         self.scenario.install(&[&[&values, APPLICATION], changes].concat())?;
