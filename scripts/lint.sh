@@ -35,7 +35,7 @@ check_rust() {
 }
 
 check_texts() {
-  check "shell scripts" shellcheck --severity=style "${scripts[@]}"
+  check "shell scripts" shellcheck --severity=style "${scripts[@]}" examples/fencing/s3.sh
   check "Python" ruff check --no-cache scripts/*.py tests/leader_port/slow/*/*.py tests/peers/singletons/*.py
   check "types of Python" lint-python -m mypy --cache-dir "$work/mypy" --disallow-untyped-defs --ignore-missing-imports \
     --no-error-summary scripts/*.py
