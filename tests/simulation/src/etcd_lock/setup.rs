@@ -99,6 +99,7 @@ impl Setup {
 
 /// How many candidates in line watch the lock itself. There are few candidates, so this number must be small if some
 /// are to stand behind the front.
+/// Those behind it learn of a new leader from `<lock key>/announced`.
 fn front(scenario: &Scenario) -> usize {
     match scenario.profile {
         FaultProfile::LongLines => 1 + SeededRandom::of(scenario.seed, "front").below(3),

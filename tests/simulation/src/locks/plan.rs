@@ -1,4 +1,10 @@
 //! What a seed chooses before its run. Each run has only some kinds of faults, so that rare ones are not drowned out.
+//!
+//! The plans leave out these faults, after which a lock could have two holders:
+//!
+//! * A guest stops for less than the safety margin, while the rates of the clocks use that margin up.
+//! * A wall clock is set back within two leases of a guest's stop.
+//! * All records are deleted while a process has no session, or has not seen a holder with a longer lease.
 
 use std::time::Duration;
 

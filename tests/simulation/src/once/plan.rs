@@ -1,4 +1,7 @@
 //! What a seed decides before anything happens.
+//!
+//! The plans leave out two primaries at a time, a second server on the same timeline, `POST /once` without a TTL, and a
+//! sidecar that restarts while a command runs.
 
 use std::time::Duration;
 

@@ -1,5 +1,19 @@
 //! What goes wrong, and when. Most rules for lost writes matter only after several faults in a certain order. So a plan
 //! has *episodes* of such faults, and single faults at any time.
+//!
+//! The plans leave out what these locks do not survive. There could be two leaders if:
+//!
+//! * there are two primaries at a time, or a process has only ever reached the former one;
+//! * a failover loses the creation of the row, and the candidates have different leases;
+//! * the `search_path` leads to a second table while the first has no row.
+//!
+//! A leader could have a lower term than an earlier one if:
+//!
+//! * a failover loses writes just after a deletion, so that the deleted term continues;
+//! * a replica server gets a lower timeline than an earlier primary had;
+//! * `pg_upgrade` runs before the first write after a failover;
+//! * the first write after `pg_upgrade` is lost, or the row is deleted after the upgrade;
+//! * the clock is set back, and the file is lost or replaced by an older copy.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -130,7 +130,8 @@ impl<S: Store> World<S> {
     }
 
     /// The guest continues after it stood still for so long. Its guardians look at the clocks when their timers fire,
-    /// or a moment later at the latest.
+    /// or a moment later at the latest. Commands stood still too, so after a stop long enough to be noticed, they
+    /// are excused until that check, and then for their stop time.
     pub(super) fn guest_went_on(&mut self, node: usize, stood_still: u64) {
         if self.nodes[node].guardians.is_empty() {
             return;

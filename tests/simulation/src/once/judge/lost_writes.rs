@@ -2,6 +2,9 @@
 //!
 //! A lost write excuses nothing by itself. The first write on the new server decides: the lost writes that its process
 //! has seen are *restored*, and the others are *forgotten*. Only a forgotten write excuses a second start or an overlap.
+//! If that process finds no record, all lost writes are forgotten.
+//!
+//! The control `no-failover-wait` breaks the invariant about the wait, and `no-lost-writes` breaks the other two.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

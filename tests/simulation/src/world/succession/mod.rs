@@ -1,4 +1,6 @@
 //! The fault profile `successors`: priorities, addresses, handovers, pods and workers, added to the faults of another profile.
+//!
+//! Only runs with an even seed have pods, and half of the seeds have workers. A queue has no priorities or addresses.
 
 mod pods;
 mod rules;
