@@ -1,7 +1,11 @@
 //! Work that only the leading replica does. Copy this file, and replace the body of `work`.
 //!
-//! The work starts from its beginning in each term, and the program exits when the work returns or fails. It needs
-//! these dependencies:
+//! The work starts from its beginning in each term, and the program exits when the work returns or fails. Dropping the
+//! work's future stops it only at an `.await`, so blocking code, spawned tasks and requests already sent go on. On Linux,
+//! `Instant` does not count the time for which the machine is suspended.
+//!
+//! The program sends no `owner`. So run one such process per replica, and give the sidecar a health check, or it keeps
+//! leading after the program has exited. The program needs these dependencies:
 //!
 //! ```toml
 //! anyhow = "1"

@@ -1,5 +1,5 @@
 # Routes to the pod with the leader's label. It does not stop a former leader from acting, so the application behind this Service must ask
-# its own sidecar. docs/kubernetes-pods.md says for how long the Service can route to the wrong pod, or to none.
+# its own sidecar. docs/limits.md says for how long the Service can route to the wrong pod, or to none.
 apiVersion: v1
 kind: Service
 metadata:
