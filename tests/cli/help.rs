@@ -27,8 +27,11 @@ fn no_help_shows_the_value_of_a_variable() {
 }
 
 #[test]
-fn the_help_of_exec_has_all_options_of_run() {
+fn the_help_of_exec_has_all_options_of_run_except_the_one_that_it_refuses() {
     let (run, exec) = (help(&["run", "--help"]), help(&["exec", "--help"]));
+    let (before, rest) = run.split_once("      --never-lead").expect("run has the flag");
+    let run = format!("{before}{}", rest.split_once("BELLWETHER_NEVER_LEAD]\n").expect("the flag has a variable").1);
+    assert!(!exec.contains("BELLWETHER_NEVER_LEAD"), "{exec}");
     let options: Vec<_> = run.lines().skip_while(|it| *it != "Options:").take_while(|it| *it != "Signals:").collect();
     assert!(options.iter().any(|line| line.contains("--lease-ttl")), "{run}");
     let mut of_exec = exec.lines();
