@@ -149,11 +149,6 @@ impl Cluster {
         lines.join("\n")
     }
 
-    #[must_use]
-    pub const fn server(&self) -> &ApiServer {
-        &self.server
-    }
-
     /// The API server of the cluster next to which this process was started.
     ///
     /// # Errors

@@ -20,6 +20,7 @@ pub struct Host(Arc<HostInner>);
 struct HostInner {
     name: String,
     address: Ipv4Addr,
+    /// The file that names its network namespace.
     namespace: PathBuf,
     /// The end of its cable at the bridge.
     port: String,
@@ -41,12 +42,6 @@ impl Host {
     #[must_use]
     pub fn address(&self) -> Ipv4Addr {
         self.0.address
-    }
-
-    /// The file that names its network namespace.
-    #[must_use]
-    pub fn namespace(&self) -> &Path {
-        &self.0.namespace
     }
 
     pub(super) fn port(&self) -> &str {

@@ -22,7 +22,7 @@ pub enum PoolMode {
 pub struct PgBouncer {
     address: SocketAddr,
     _process: Process,
-    folder: ServerFolder,
+    _folder: ServerFolder,
 }
 
 impl PgBouncer {
@@ -59,7 +59,7 @@ impl PgBouncer {
             Ok(TcpStream::connect(address).is_ok())
         })
         .with_context(|| folder.log())?;
-        Ok(Self { address, _process: process, folder })
+        Ok(Self { address, _process: process, _folder: folder })
     }
 
     /// The address on which it listens.
@@ -72,11 +72,5 @@ impl PgBouncer {
     #[must_use]
     pub fn url(&self) -> String {
         url_of(&[self.address])
-    }
-
-    /// Its log so far.
-    #[must_use]
-    pub fn log(&self) -> String {
-        self.folder.log()
     }
 }
