@@ -6,7 +6,6 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread::{self, JoinHandle};
 
 use anyhow::{Result, anyhow};
 use futures_util::{StreamExt as _, TryStreamExt as _};
@@ -20,9 +19,9 @@ use hyper_util::rt::TokioIo;
 use kube::client::Body;
 use kube::{Client, Config};
 use serde_json::{Value, json};
-use support::{Moment, wait_for};
+use support::{Background, Moment, wait_for};
 use tempfile::TempDir;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::fixture::{LONG_LEASE, PodFixture, ROLE, SHORT_VALIDITY, pod_options};
@@ -101,11 +100,10 @@ pub fn hold_the_label(asked: &GateRequest) -> GateAction {
 
 /// A running gate. Dropping it ends its connections.
 pub struct Gate {
+    _server: Background,
     address: SocketAddr,
     shared: Arc<GateState>,
     folder: TempDir,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
 }
 
 type Fault = Box<dyn std::error::Error + Send + Sync>;
@@ -132,17 +130,15 @@ impl Gate {
     }
 
     fn start(fixture: &PodFixture, rule: Rule) -> Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
         let mut config = Config::new(fixture.server().url().parse()?);
         config.root_cert_file = Some(fixture.server().ca_file());
         config.default_retry = false;
-        let (listener, upstream) = {
-            let _context = runtime.enter();
-            (tokio::net::TcpListener::from_std(listener)?, Client::try_from(config)?)
-        };
+        let background = Background::start(&format!("gate {address}"))?;
+        let listener = background.create(|| tokio::net::TcpListener::from_std(listener))?;
+        let upstream = background.create(|| Client::try_from(config))?;
         let shared = Arc::new(GateState {
             rule: Mutex::new(rule),
             asked: Mutex::default(),
@@ -152,11 +148,8 @@ impl Gate {
             late_statuses: Mutex::default(),
             upstream,
         });
-        let (stop, stopped) = oneshot::channel();
-        let theirs = Arc::clone(&shared);
-        let serve = move || runtime.block_on(serve(listener, theirs, stopped));
-        let thread = thread::Builder::new().name(format!("gate {address}")).spawn(serve)?;
-        Ok(Self { address, shared, folder: TempDir::new()?, stop: Some(stop), thread: Some(thread) })
+        background.spawn(serve(listener, Arc::clone(&shared)));
+        Ok(Self { _server: background, address, shared, folder: TempDir::new()? })
     }
 
     /// The file that the sidecar reads.
@@ -230,25 +223,14 @@ impl Gate {
     }
 }
 
-impl Drop for Gate {
-    fn drop(&mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take() {
-            // The thread's own panic has been printed already.
-            thread.join().ok();
-        }
-    }
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn serve(listener: tokio::net::TcpListener, shared: Arc<GateState>, mut stopped: oneshot::Receiver<()>) {
+async fn serve(listener: tokio::net::TcpListener, shared: Arc<GateState>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
-            _ = &mut stopped => return,
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => {
                 let Ok((stream, _)) = accepted else { continue };

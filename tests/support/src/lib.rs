@@ -10,6 +10,7 @@
 
 pub mod amount;
 pub mod audit;
+mod background;
 pub mod certificates;
 pub mod check;
 pub mod cluster;
@@ -47,6 +48,7 @@ mod wait;
 pub mod wall_clock;
 
 pub use audit::{Audit, audit};
+pub use background::Background;
 pub use figure::figure;
 pub use http::{HttpClient, HttpResponse};
 pub use lab::{Host, Lab};

@@ -1,13 +1,12 @@
 //! All changes of one key.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use etcd_client::{Client, EventType, WatchOptions};
-use tokio::sync::oneshot;
 
+use crate::background::Background;
 use crate::moment::Moment;
 
 /// A key that was put or deleted.
@@ -41,8 +40,7 @@ impl SharedKeyChanges {
 /// A watch of one key, on a thread of its own. It ends when etcd ends it, or when this value is dropped.
 pub struct KeyTimeline {
     shared: Arc<SharedKeyChanges>,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    _watch: Background,
 }
 
 impl KeyTimeline {
@@ -53,19 +51,13 @@ impl KeyTimeline {
     pub fn start(endpoint: String, key: String) -> Result<Self> {
         let shared = Arc::new(SharedKeyChanges::default());
         let theirs = Arc::clone(&shared);
-        let (stop, stopped) = oneshot::channel();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let follow = move || {
-            runtime.block_on(async {
-                tokio::select! {
-                    // A wait for a change that never comes reports why the watch ended.
-                    ended = follow(endpoint, key, &theirs) => *theirs.trouble() = ended.err().map(|error| format!("{error:#}")),
-                    _ = stopped => {}
-                }
-            });
-        };
-        let thread = thread::Builder::new().name("timeline of a key".to_owned()).spawn(follow)?;
-        Ok(Self { shared, stop: Some(stop), thread: Some(thread) })
+        let watch = Background::start("timeline of a key")?;
+        watch.spawn(async move {
+            // A wait for a change that never comes reports why the watch ended.
+            let ended = follow(endpoint, key, &theirs).await;
+            *theirs.trouble() = ended.err().map(|error| format!("{error:#}"));
+        });
+        Ok(Self { shared, _watch: watch })
     }
 
     /// Every change so far, in order.
@@ -90,16 +82,6 @@ impl KeyTimeline {
                 bail!("no such change within {within:?}; watch: {:?}; changes: {changes:#?}", self.shared.trouble());
             }
             changes = self.shared.more.wait_timeout(changes, left).unwrap_or_else(PoisonError::into_inner).0;
-        }
-    }
-}
-
-impl Drop for KeyTimeline {
-    fn drop(&mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take() {
-            // The thread's own panic has been printed already.
-            thread.join().ok();
         }
     }
 }

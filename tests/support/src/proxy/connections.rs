@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::{Direction, Flow, ProxyState};
@@ -24,17 +24,11 @@ struct Chunk {
     bytes: Vec<u8>,
 }
 
-/// Accepts connections until it is stopped.
-pub(super) async fn serve(
-    listener: TcpListener,
-    state: &watch::Receiver<ProxyState>,
-    accepted: &AtomicUsize,
-    mut stopped: oneshot::Receiver<()>,
-) {
+/// Accepts connections until it is dropped.
+pub(super) async fn serve(listener: TcpListener, state: &watch::Receiver<ProxyState>, accepted: &AtomicUsize) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
-            _ = &mut stopped => return,
             Some(_) = connections.join_next() => {}
             incoming = listener.accept() => {
                 // If an accept fails (no free descriptors), the client sees a connection that does not work.

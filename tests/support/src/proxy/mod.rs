@@ -6,12 +6,13 @@
 use std::net::{self, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use tokio::net::TcpListener;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
+
+use crate::background::Background;
 
 mod connections;
 
@@ -61,11 +62,11 @@ impl ProxyState {
 /// A running proxy. Dropping it ends its connections and frees its port.
 #[derive(Debug)]
 pub struct Proxy {
+    /// First, so that the connections end before their state does.
+    _server: Background,
     address: SocketAddr,
     state: watch::Sender<ProxyState>,
     accepted: Arc<AtomicUsize>,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
 }
 
 impl Proxy {
@@ -82,27 +83,20 @@ impl Proxy {
     /// # Errors
     /// When it cannot listen.
     pub fn start_on(address: SocketAddr, server: SocketAddr) -> Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         // This bind is not async, so the caller may be inside a runtime of its own.
         let listener =
             net::TcpListener::bind(address).with_context(|| format!("the proxy cannot listen on {address}"))?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
-        let listener = {
-            let _context = runtime.enter();
-            TcpListener::from_std(listener)?
-        };
+        let background = Background::start(&format!("proxy {address}"))?;
+        let listener = background.create(|| TcpListener::from_std(listener))?;
         let initial =
             ProxyState { server, to_server: Flow::Forward, to_client: Flow::Forward, refusing: false, generation: 0 };
         let (state, watched) = watch::channel(initial);
-        let (stop, stopped) = oneshot::channel();
         let accepted = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&accepted);
-        let thread = thread::Builder::new()
-            .name(format!("proxy {address}"))
-            .spawn(move || runtime.block_on(serve(listener, &watched, &counter, stopped)))
-            .context("cannot start the proxy's thread")?;
-        Ok(Self { address, state, accepted, stop: Some(stop), thread: Some(thread) })
+        background.spawn(async move { serve(listener, &watched, &counter).await });
+        Ok(Self { _server: background, address, state, accepted })
     }
 
     /// The address on which it listens.
@@ -165,19 +159,10 @@ impl Proxy {
     }
 }
 
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take() {
-            // The thread's own panic has been printed already.
-            thread.join().ok();
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::{self, Read as _, Write as _};
+    use std::thread;
 
     use super::*;
     use crate::PATIENCE;

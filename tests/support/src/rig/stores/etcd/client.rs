@@ -1,15 +1,13 @@
 //! Clients of etcd that run next to a sidecar, and reach the members in the same way.
 
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::Result;
 use etcd_client::ConnectOptions;
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::Host;
 use crate::sidecar::Lock;
+use crate::{Background, Host};
 
 /// How long a request may take before its outcome counts as unknown. Shorter than a failover.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
@@ -35,25 +33,8 @@ impl Client {
 
     /// Runs this work on the host.
     pub fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) -> Result<Background> {
-        let (stop, stopped) = oneshot::channel::<()>();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let until_stopped = move || {
-            runtime.spawn(work);
-            runtime.block_on(stopped).ok();
-        };
-        Ok(Background(Some((stop, self.host.within(|| thread::Builder::new().spawn(until_stopped))??))))
-    }
-}
-
-/// Work on its own thread. Dropping it ends the work.
-pub struct Background(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
-
-impl Drop for Background {
-    fn drop(&mut self) {
-        if let Some((stop, thread)) = self.0.take() {
-            drop(stop);
-            // The thread's own panic has been printed already.
-            thread.join().ok();
-        }
+        let background = self.host.within(|| Background::start("client of etcd"))??;
+        background.spawn(work);
+        Ok(background)
     }
 }

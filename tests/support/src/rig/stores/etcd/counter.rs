@@ -22,9 +22,9 @@ use anyhow::{Context as _, Result};
 use etcd_client::{Compare, CompareOp, KvClient, Txn, TxnOp};
 use tokio::time::{sleep, timeout};
 
-use super::client::{Background, Client, REQUEST_TIMEOUT};
+use super::client::{Client, REQUEST_TIMEOUT};
 use super::{Etcd, lock_key};
-use crate::{HttpClient, Moment};
+use crate::{Background, HttpClient, Moment};
 
 /// The pause between two increments. Two hundred in a short term are enough, and etcd syncs its disk for each one.
 const PACE: Duration = Duration::from_millis(50);

@@ -14,14 +14,14 @@ use crate::etcd::{EtcdCluster, EtcdOptions};
 use crate::rig::fault::Needs;
 use crate::rig::{Fault, LockEnd, Plan, Results, Rig, Scenario, block_on, common, run};
 use crate::sidecar::Lock;
-use crate::{Host, Lab, Proxy};
+use crate::{Background, Host, Lab, Proxy};
 
 mod client;
 mod counter;
 mod faults;
 mod watcher;
 
-use client::{Background, Client};
+use client::Client;
 use counter::Counter;
 use watcher::KeyWatcher;
 

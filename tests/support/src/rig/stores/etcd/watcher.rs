@@ -9,11 +9,11 @@ use anyhow::{Context as _, Result, bail};
 use etcd_client::{EventType, WatchOptions};
 use tokio::time::{sleep, timeout};
 
-use super::client::{Background, Client, REQUEST_TIMEOUT};
-use crate::Moment;
+use super::client::{Client, REQUEST_TIMEOUT};
 use crate::etcd::security::LOCK_KEY;
 use crate::rig::LockEnd;
 use crate::sidecar::Lock;
+use crate::{Background, Moment};
 
 /// The pause between the end of a watch and the next one. It is a fraction of the time for which a trial waits until
 /// everything works.
