@@ -9,43 +9,28 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 
 /// The round of `make soak`, counted from 0; otherwise `None`.
-///
-/// # Errors
-/// When the variable is no number.
 pub fn soak_round() -> Result<Option<u64>> {
     number("BELLWETHER_SOAK")
 }
 
 /// How many trials a test does: usually `test`, `soak` in each round of `make soak`, or `BELLWETHER_TRIALS` if
 /// it is set.
-///
-/// # Errors
-/// When a variable is no number.
 pub fn trials(test: usize, soak: usize) -> Result<usize> {
     let wanted = number("BELLWETHER_TRIALS")?.map(usize::try_from).transpose()?;
     Ok(wanted.unwrap_or(if soak_round()?.is_some() { soak } else { test }))
 }
 
 /// For how long a test begins new trials.
-///
-/// # Errors
-/// When the variable is no number.
 pub fn time(test: Duration, soak: Duration) -> Result<Duration> {
     Ok(if soak_round()?.is_some() { soak } else { test })
 }
 
 /// The duration in an environment variable that counts minutes.
-///
-/// # Errors
-/// When it is no number.
 pub fn minutes(variable: &str) -> Result<Option<Duration>> {
     Ok(number(variable)?.map(Duration::from_mins))
 }
 
 /// The number in an environment variable. An empty variable counts as not set.
-///
-/// # Errors
-/// When it is no number.
 pub fn number(variable: &str) -> Result<Option<u64>> {
     let value = env::var(variable).ok().filter(|text| !text.is_empty());
     value.map(|text| text.parse().with_context(|| format!("{variable}={text} is not a number"))).transpose()

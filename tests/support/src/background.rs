@@ -15,9 +15,6 @@ pub struct Background {
 
 impl Background {
     /// The thread gets this name, and the network of the calling thread.
-    ///
-    /// # Errors
-    /// When no thread can be started.
     pub fn start(name: &str) -> Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();

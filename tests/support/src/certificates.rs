@@ -23,9 +23,6 @@ pub struct Issued {
 
 impl Authority {
     /// A new one, which no program trusts yet.
-    ///
-    /// # Errors
-    /// When the machine gives no randomness.
     pub fn new(name: &str) -> Result<Self> {
         let (params, key) = (authority_named(name), KeyPair::generate()?);
         let cert_pem = params.self_signed(&key)?.pem();
@@ -33,9 +30,6 @@ impl Authority {
     }
 
     /// An authority below this one, which may sign only for this DNS name and the names below it.
-    ///
-    /// # Errors
-    /// When the machine gives no randomness.
     pub fn intermediate(&self, domain: &str) -> Result<Self> {
         let (mut params, key) = (authority_named("intermediate"), KeyPair::generate()?);
         let permitted_subtrees = vec![GeneralSubtree::DnsName(domain.into())];
@@ -51,9 +45,6 @@ impl Authority {
     }
 
     /// A certificate of X.509 version 1, as `openssl x509 -req` of OpenSSL 3.0 makes it.
-    ///
-    /// # Errors
-    /// When the machine gives no randomness.
     pub fn version_1(&self, common_name: &str) -> Result<Issued> {
         const VERSION_3: [u8; 5] = [0xa0, 3, 2, 1, 2];
         const ECDSA_WITH_SHA_256: [u8; 12] = [0x30, 10, 6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 2];
@@ -83,9 +74,6 @@ impl Authority {
     }
 
     /// A client's certificate.
-    ///
-    /// # Errors
-    /// When the machine gives no randomness.
     pub fn client(&self, common_name: &str) -> Result<Issued> {
         self.issue(CertificateParams::new(Vec::new())?, common_name)
     }

@@ -12,9 +12,6 @@ const OTHER_LOOPBACK: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
 /// Gives a sidecar a heartbeat port. All standbys that call it pass the proxy: pings go to the client, and promises to the
 /// server.
-///
-/// # Errors
-/// When there is no free port.
 pub fn behind_proxy(options: SidecarOptions) -> Result<(SidecarOptions, Proxy)> {
     let (port, host) = (free_loopback_address()?, options.host.as_ref().map_or(OTHER_LOOPBACK, Host::address));
     let proxy = options.within(|| Proxy::start_on(SocketAddr::from((host, port.port())), port))??;
@@ -22,9 +19,6 @@ pub fn behind_proxy(options: SidecarOptions) -> Result<(SidecarOptions, Proxy)> 
 }
 
 /// The deputy of this sidecar, if it leads and has one.
-///
-/// # Errors
-/// When it does not answer.
 pub fn deputy_of(leader: &Sidecar) -> Result<Option<String>> {
     let status = leader.request("GET", "/status?valid_for=0s", &[])?.json();
     Ok(status["deputy"]["identity"].as_str().filter(|_| status["leading"] == true).map(str::to_owned))

@@ -63,9 +63,6 @@ impl HttpClient {
     }
 
     /// Opens the connection if there is none.
-    ///
-    /// # Errors
-    /// When the server refuses or does not answer in time.
     pub fn connect(&mut self) -> io::Result<()> {
         if self.connection.is_none() {
             let stream = TcpStream::connect_timeout(&self.server, self.timeout)?;

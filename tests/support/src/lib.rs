@@ -2,9 +2,13 @@
 //!
 //! Most of it blocks and uses threads of its own. So it neither needs an async runtime nor disturbs the one of the
 //! test: a poller continues to poll, whatever the test waits for.
+//!
+//! A function fails if it cannot do what it says, and a wait fails at its limit. If a program is missing, the error says
+//! what to do. If a server does not come up, the error has the end of its log.
 
 #![expect(
     missing_docs,
+    clippy::missing_errors_doc,
     reason = "only tests read this crate: an item has a comment if there is more to say than its name"
 )]
 

@@ -10,26 +10,17 @@ use crate::tools;
 /// The arguments of `unshare` that start a program as root of a new mount namespace.
 ///
 /// Root gets no user namespace: there it could not enter another user's home, which has the programs under `sudo`.
-///
-/// # Errors
-/// When this machine does not allow it, with what to do.
 pub fn for_mounts() -> Result<&'static [&'static str]> {
     if geteuid().is_root() { allowed(&["--mount"]) } else { with_own_users() }
 }
 
 /// The same, always with a user namespace. Open the program first, and start it as `/proc/self/fd/N`: its path may be
 /// out of reach.
-///
-/// # Errors
-/// When this machine does not allow it, with what to do.
 pub fn with_own_users() -> Result<&'static [&'static str]> {
     allowed(&["--user", "--map-root-user", "--mount"])
 }
 
 /// `unshare` with the arguments of [`for_mounts`]. Add more of them, and then the program.
-///
-/// # Errors
-/// When this machine does not allow it, with what to do.
 pub fn unshare() -> Result<Command> {
     let mut command = Command::new(tools::program("unshare")?);
     command.args(for_mounts()?);

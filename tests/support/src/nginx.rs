@@ -22,9 +22,6 @@ pub struct Mesh {
 
 impl Mesh {
     /// `scheme` is `grpc`, `grpcs` or `https`. With TLS, nginx uses `server.crt` and `server.key` in `certificates`.
-    ///
-    /// # Errors
-    /// When nginx does not start.
     pub fn start(scheme: &str, server: SocketAddr, certificates: &Path) -> Result<Self> {
         let (folder, old_address) = (TempDir::new()?, Proxy::start(server)?);
         let (to_old_address, to_new_address) = (free_loopback_address()?, free_loopback_address()?);
@@ -69,17 +66,11 @@ impl Mesh {
 }
 
 /// The command for an nginx in one process, with this inside of its `http` block. All its files are in `folder`.
-///
-/// # Errors
-/// When its configuration cannot be written.
 pub fn command(folder: &Path, http: &str) -> Result<Command> {
     configured(folder, "off", http)
 }
 
 /// The same with a master, which replaces its worker on SIGHUP. The worker outlives a master that is killed.
-///
-/// # Errors
-/// When its configuration cannot be written.
 pub fn with_a_worker(folder: &Path, http: &str) -> Result<Command> {
     configured(folder, "on", http)
 }

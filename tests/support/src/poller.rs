@@ -126,17 +126,11 @@ impl SharedPollerData {
 
 impl Poller {
     /// Starts polling `http://<sidecar>/leader`.
-    ///
-    /// # Errors
-    /// When no thread can be started.
     pub fn start(sidecar: SocketAddr, options: PollerOptions) -> Result<Self> {
         Self::start_on(None, sidecar, options)
     }
 
     /// Like [`start`](Self::start), from another network.
-    ///
-    /// # Errors
-    /// When no thread can be started, or it cannot enter the network.
     pub fn start_on(network: Option<NetworkNamespace>, sidecar: SocketAddr, options: PollerOptions) -> Result<Self> {
         let book = PollerData { samples: Vec::new(), interval: options.interval, stop: false };
         let shared = Arc::new(SharedPollerData { book: Mutex::new(book), written: Condvar::new() });

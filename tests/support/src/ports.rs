@@ -29,9 +29,6 @@ static RESERVED: Mutex<VecDeque<UnixDatagram>> = Mutex::new(VecDeque::new());
 /// The port is outside the range that the kernel uses for outgoing connections, so it is still free when a server is
 /// stopped and started again. A program that is not one of our tests can still take it first, so the caller must be
 /// ready to request another port.
-///
-/// # Errors
-/// When no free port is found.
 pub fn free_loopback_address() -> Result<SocketAddr> {
     let end = kernel_range_begins().max(LOWEST + 1000);
     for _ in 0..ATTEMPTS {

@@ -28,9 +28,6 @@ type SpawnRequest = (Command, SyncSender<io::Result<Child>>);
 ///
 /// For the kernel, the parent is the *thread* that has started the process, and a test's thread ends with the test. So
 /// one thread starts all processes, and lives as long as this process.
-///
-/// # Errors
-/// When the program cannot be started.
 pub fn spawn_bound(mut command: Command) -> io::Result<Child> {
     // Ctrl-C on a terminal must only reach this process, which ends its children in its own order.
     command.process_group(0);
@@ -38,9 +35,6 @@ pub fn spawn_bound(mut command: Command) -> io::Result<Child> {
 }
 
 /// Like [`spawn_bound`], but keys like Ctrl-C on a terminal reach the process as they reach this one.
-///
-/// # Errors
-/// When the program cannot be started.
 pub fn spawn_bound_in_same_group(mut command: Command) -> io::Result<Child> {
     static SPAWNER: OnceLock<Mutex<SyncSender<SpawnRequest>>> = OnceLock::new();
     let parent = nix::unistd::getpid();
@@ -91,9 +85,6 @@ fn start_spawner() -> SyncSender<SpawnRequest> {
 /// A process of its own opens the file for writing. If this process did it, a child that another thread starts at that
 /// moment would keep the file open until its own `exec`, and the kernel starts no file that is open for writing
 /// (`ETXTBSY`).
-///
-/// # Errors
-/// When the file cannot be written.
 pub fn write_program(file: &Path, text: &str) -> Result<()> {
     let mut install = Command::new("install");
     install.args(["-m", "755", "/dev/stdin"]).arg(file).stdin(Stdio::piped());
@@ -105,9 +96,6 @@ pub fn write_program(file: &Path, text: &str) -> Result<()> {
 }
 
 /// The command, with an empty input and with its output in a new file.
-///
-/// # Errors
-/// When the file cannot be written.
 pub(crate) fn logged(mut command: Command, file: &Path) -> io::Result<Command> {
     let log = File::create(file)?;
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
@@ -123,9 +111,6 @@ pub struct Process {
 
 impl Process {
     /// Starts `command`. The child dies with this process, for whatever reason.
-    ///
-    /// # Errors
-    /// When the command cannot be started.
     pub fn spawn(command: Command) -> Result<Self> {
         let program = command.get_program().to_string_lossy().into_owned();
         let child = spawn_bound(command).with_context(|| format!("cannot start {program}"))?;
@@ -155,9 +140,6 @@ impl Process {
     }
 
     /// Its exit status, if it has exited.
-    ///
-    /// # Errors
-    /// When the kernel does not report it.
     pub fn exited(&mut self) -> Result<Option<ExitStatus>> {
         if self.exited.is_none() {
             self.exited = self.child.try_wait().context("cannot get the child's exit status")?;
@@ -166,17 +148,11 @@ impl Process {
     }
 
     /// Waits for the exit.
-    ///
-    /// # Errors
-    /// When it has not exited in time.
     pub fn wait_exit(&mut self) -> Result<ExitStatus> {
         self.wait_exit_within(PATIENCE)
     }
 
     /// The same with another time limit.
-    ///
-    /// # Errors
-    /// When it has not exited `within` this time.
     pub fn wait_exit_within(&mut self, within: Duration) -> Result<ExitStatus> {
         let what = format!("process {} exits", self.pid());
         Wait::OFTEN.within(within).every(EXIT_POLL).some(&what, || self.exited())

@@ -41,9 +41,6 @@ impl DiskStall {
     }
 
     /// Ends the stall, and the process continues. Returns when strace has detached.
-    ///
-    /// # Errors
-    /// When it does not detach in time.
     pub fn end(mut self) -> Result<()> {
         if self.strace.exited()?.is_none() {
             self.strace.signal(Signal::SIGTERM)?;

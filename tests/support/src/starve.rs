@@ -70,17 +70,11 @@ impl Starvation {
     }
 
     /// Starves a process, with every thread of it.
-    ///
-    /// # Errors
-    /// When it is gone, or the kernel refuses.
     pub fn starve(&self, process: u32) -> Result<()> {
         self.write("cgroup.procs", &process.to_string())
     }
 
     /// How often the group has used up its share.
-    ///
-    /// # Errors
-    /// When the kernel does not report it.
     pub fn times_throttled(&self) -> Result<u64> {
         let statistics = fs::read_to_string(self.group.join("cpu.stat"))?;
         let line = statistics.lines().find_map(|line| line.strip_prefix("nr_throttled "));
@@ -88,9 +82,6 @@ impl Starvation {
     }
 
     /// Gives the processes their full share back, and removes the group.
-    ///
-    /// # Errors
-    /// When the kernel refuses.
     pub fn end(self) -> Result<()> {
         self.release()
     }

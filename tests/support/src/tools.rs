@@ -12,9 +12,6 @@ use anyhow::{Context as _, Result, ensure};
 const ADMINISTRATORS_FOLDERS: [&str; 2] = ["/usr/sbin", "/sbin"];
 
 /// Finds a program by its name: in the variable `BELLWETHER_<NAME>`, on the PATH, or in the administrators' folders.
-///
-/// # Errors
-/// When there is none, with what to do.
 pub fn program(name: &str) -> Result<PathBuf> {
     let variable = format!("BELLWETHER_{}", name.to_uppercase());
     if let Some(path) = env::var_os(&variable).filter(|path| !path.is_empty()) {
@@ -31,9 +28,6 @@ pub fn program(name: &str) -> Result<PathBuf> {
 }
 
 /// Runs a program to its end, with `input` as its stdin, and returns its stdout.
-///
-/// # Errors
-/// When it cannot be started or fails, with its stderr.
 pub fn run<S: AsRef<OsStr>>(program: &Path, arguments: &[S], input: &str) -> Result<String> {
     let mut command = Command::new(program);
     command.args(arguments);
@@ -41,9 +35,6 @@ pub fn run<S: AsRef<OsStr>>(program: &Path, arguments: &[S], input: &str) -> Res
 }
 
 /// Like [`run`], with a prepared command.
-///
-/// # Errors
-/// When it cannot be started or fails, with its stderr.
 pub fn run_command(mut command: Command, input: &str) -> Result<String> {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;

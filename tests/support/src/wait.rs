@@ -95,25 +95,16 @@ impl Wait {
 }
 
 /// Waits until the condition holds.
-///
-/// # Errors
-/// When it does not in time, or cannot be checked.
 pub fn wait_for(what: &str, is_so: impl FnMut() -> Result<bool>) -> Result<()> {
     Wait::OFTEN.until(what, is_so)
 }
 
 /// Waits until `look` finds something.
-///
-/// # Errors
-/// When it does not in time, or fails.
 pub fn wait_for_some<T>(what: &str, look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
     Wait::OFTEN.some(what, look)
 }
 
 /// Reads a value from a server until `is_it` accepts it.
-///
-/// # Errors
-/// When it does not in time, with the last value. Also when a read fails.
 pub fn wait_for_value<T: Debug>(what: &str, read: impl Fn() -> Result<T>, is_it: impl Fn(&T) -> bool) -> Result<T> {
     let mut last = None;
     let waited = Wait::SELDOM.until(what, || Ok(is_it(last.insert(read()?))));
@@ -122,9 +113,6 @@ pub fn wait_for_value<T: Debug>(what: &str, read: impl Fn() -> Result<T>, is_it:
 }
 
 /// As [`wait_for`], in a test whose other tasks must go on.
-///
-/// # Errors
-/// When the condition does not hold in time, or cannot be checked.
 pub async fn eventually(what: &str, is_so: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
     Wait::OFTEN.until_async(what, is_so).await
 }

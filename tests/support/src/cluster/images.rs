@@ -28,9 +28,6 @@ impl Image {
     /// All images that the chart installs with its default values, under the names that it uses. The sidecar's image has
     /// the files of the folder that `BELLWETHER_IMAGE` names, or else the program that the tests use. `version` is its
     /// tag. `bellwether:released` is the latest release, if `BELLWETHER_RELEASED` names its folder.
-    ///
-    /// # Errors
-    /// When a program is missing, with what to do.
     pub fn all(folder: &Path, version: &str) -> Result<Vec<Self>> {
         let tag = format!("bellwether:{version}");
         let sidecar = match env::var_os("BELLWETHER_IMAGE") {

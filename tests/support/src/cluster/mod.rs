@@ -62,9 +62,6 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts it in `folder`, and waits until its nodes are ready and have the images.
-    ///
-    /// # Errors
-    /// When a program is missing, with what to do, or does not come up, with the end of its log.
     pub fn start(folder: &Path, cgroups: &Cgroups, images: &[Image]) -> Result<Self> {
         for covered in COVERED {
             fs::create_dir_all(covered)?;
@@ -106,9 +103,6 @@ impl Cluster {
     }
 
     /// Waits for the end of the command, and meanwhile serves its calls of [`restart_server`](Self::restart_server).
-    ///
-    /// # Errors
-    /// When the API server does not come up again.
     pub fn serve(&mut self, mut command: Child) -> Result<ExitStatus> {
         let mut was_down = false;
         loop {
@@ -150,9 +144,6 @@ impl Cluster {
     }
 
     /// The API server of the cluster next to which this process was started.
-    ///
-    /// # Errors
-    /// When there is none, with what to do.
     pub fn shared() -> Result<ApiServer> {
         let server = fs::read_to_string(shared_folder()?.join("server")).context("the cluster is not running")?;
         ApiServer::in_folder(Path::new(&server))
@@ -168,9 +159,6 @@ impl Cluster {
     }
 
     /// A node of the shared cluster.
-    ///
-    /// # Errors
-    /// When there is no `ip`.
     pub fn node(name: &str) -> Result<Host> {
         let index = NODES.iter().position(|node| *node == name).with_context(|| format!("no node {name}"))?;
         Lab::existing_host(name, index)

@@ -16,9 +16,6 @@ pub struct RunningProcess(i32);
 
 impl RunningProcess {
     /// The main process of a container, given as the pod's status names it: `containerd://<id>`.
-    ///
-    /// # Errors
-    /// When it is not running.
     pub fn of_container(pod: &Value, container: &str) -> Result<Self> {
         let status = &pod["status"];
         let mut all = ["containerStatuses", "initContainerStatuses"]
@@ -33,9 +30,6 @@ impl RunningProcess {
     }
 
     /// Sends it a signal from outside the container. So SIGKILL works, although it is the container's first process.
-    ///
-    /// # Errors
-    /// When it has ended.
     pub fn signal(self, signal: Signal) -> Result<()> {
         kill(Pid::from_raw(self.0), signal).with_context(|| format!("cannot send {signal}"))
     }
@@ -47,9 +41,6 @@ impl RunningProcess {
     }
 
     /// The network that it is in.
-    ///
-    /// # Errors
-    /// When it has ended.
     pub fn network(self) -> Result<NetworkNamespace> {
         NetworkNamespace::open(&PathBuf::from(format!("/proc/{}/ns/net", self.0)))
     }

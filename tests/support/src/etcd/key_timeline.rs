@@ -45,9 +45,6 @@ pub struct KeyTimeline {
 
 impl KeyTimeline {
     /// Follows the key, from the first change that the store still has.
-    ///
-    /// # Errors
-    /// When no thread can be started.
     pub fn start(endpoint: String, key: String) -> Result<Self> {
         let shared = Arc::new(SharedKeyChanges::default());
         let theirs = Arc::clone(&shared);
@@ -67,9 +64,6 @@ impl KeyTimeline {
     }
 
     /// Waits for the first change that `is_it`.
-    ///
-    /// # Errors
-    /// When there is none `within` this time, with the changes so far.
     pub fn wait_for(&self, within: Duration, is_it: impl Fn(&KeyChange) -> bool) -> Result<KeyChange> {
         let deadline = Moment::now().after(within);
         let mut changes = self.shared.changes();

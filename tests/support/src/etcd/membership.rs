@@ -85,9 +85,6 @@ impl EtcdCluster {
     }
 
     /// Gives a learner a vote, and waits until all members answer.
-    ///
-    /// # Errors
-    /// When the learner does not catch up in time.
     pub async fn promote(&mut self, id: u64) -> Result<()> {
         // etcd refuses this until the member has caught up.
         until_accepted(|| self.give_vote(id)).await?;
@@ -189,17 +186,11 @@ impl EtcdCluster {
     }
 
     /// Transfers the leadership to the next member, which begins a new raft term.
-    ///
-    /// # Errors
-    /// As [`move_leader`](Self::move_leader).
     pub async fn move_leader_on(&self) -> Result<()> {
         self.move_leader((self.wait_for_leader().await? + 1) % self.members.len()).await
     }
 
     /// Restarts the leader, so that a new raft term begins also in a cluster of one member.
-    ///
-    /// # Errors
-    /// When it does not come back.
     pub async fn hold_election(&mut self) -> Result<()> {
         let leader = self.wait_for_leader().await?;
         self.kill(leader);
@@ -208,9 +199,6 @@ impl EtcdCluster {
     }
 
     /// Makes a member rewrite its store without the space that compaction has freed. It answers no requests meanwhile.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn defragment(&self, member: usize) -> Result<()> {
         self.client(member).await?.defragment().await?;
         Ok(())
@@ -236,9 +224,6 @@ impl EtcdCluster {
     }
 
     /// What an operator does about NOSPACE: deletes the filling, compacts, defragments each member, disarms the alarm.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn make_room(&self) -> Result<()> {
         let all = DeleteOptions::new().with_prefix();
         let deleted = self.ask(async |mut client| Ok(client.delete(STUFFING, Some(all.clone())).await?)).await?;

@@ -85,9 +85,6 @@ impl MemberProcess {
 
 impl EtcdCluster {
     /// Starts the members and waits until each answers a linearizable read.
-    ///
-    /// # Errors
-    /// When one does not come up, with the end of its log.
     pub async fn start(options: EtcdOptions) -> Result<Self> {
         ensure!(options.members > 0, "a cluster needs at least one member");
         ensure!(options.hosts.is_empty() || options.hosts.len() == options.members, "each member needs a host");
@@ -200,9 +197,6 @@ impl EtcdCluster {
     }
 
     /// Starts a killed member again with the same ports and data. Does not wait until it answers.
-    ///
-    /// # Errors
-    /// When the program cannot be started.
     pub fn restart(&mut self, member: usize) -> Result<()> {
         ensure!(self.members[member].process.is_none(), "member {member} is running");
         self.members[member].starts += 1;
@@ -220,9 +214,6 @@ impl EtcdCluster {
     }
 
     /// Kills every member, deletes all data and starts again on the same ports: the store has lost its history.
-    ///
-    /// # Errors
-    /// When it does not come up, with the end of its log.
     pub async fn wipe(&mut self) -> Result<()> {
         for member in 0..self.members.len() {
             self.kill(member);
@@ -237,9 +228,6 @@ impl EtcdCluster {
     }
 
     /// SIGSTOP: the kernel still accepts connections, but nothing answers.
-    ///
-    /// # Errors
-    /// When it is not running.
     pub fn freeze(&self, member: usize) -> Result<()> {
         self.signal(member, Signal::SIGSTOP)?;
         let pid = self.pid(member).context("the member is not running")?;
@@ -250,8 +238,6 @@ impl EtcdCluster {
         Ok(())
     }
 
-    /// # Errors
-    /// When it is not running.
     pub fn thaw(&self, member: usize) -> Result<()> {
         self.signal(member, Signal::SIGCONT)
     }
@@ -262,9 +248,6 @@ impl EtcdCluster {
     }
 
     /// Waits until every running member answers a linearizable read.
-    ///
-    /// # Errors
-    /// When one does not in time or has exited, with the end of its log.
     pub async fn wait_until_ready(&mut self) -> Result<()> {
         let begun = Moment::now();
         for member in 0..self.members.len() {

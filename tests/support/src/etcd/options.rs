@@ -79,9 +79,6 @@ impl EtcdOptions {
 }
 
 /// Which etcd to start: `BELLWETHER_ETCD`, else `etcd` on the PATH.
-///
-/// # Errors
-/// When there is none, with what to do.
 pub fn etcd_binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("BELLWETHER_ETCD") {
         return Ok(path.into());

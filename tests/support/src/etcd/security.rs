@@ -38,9 +38,6 @@ impl Security {
     }
 
     /// Adds the users, and enables authentication in etcd.
-    ///
-    /// # Errors
-    /// When etcd refuses.
     pub async fn enable(self, etcd: &mut EtcdCluster) -> Result<()> {
         match self {
             Self::Open => Ok(()),
@@ -55,9 +52,6 @@ impl Security {
     }
 
     /// The arguments with which the sidecars connect.
-    ///
-    /// # Errors
-    /// When a path is not UTF-8.
     pub fn arguments(self, etcd: &EtcdCluster) -> Result<Vec<String>> {
         match self {
             Self::Open => Ok(Vec::new()),
@@ -79,9 +73,6 @@ impl Security {
     }
 
     /// How applications and watchers connect.
-    ///
-    /// # Errors
-    /// When their certificate cannot be read.
     pub fn application(self, etcd: &EtcdCluster) -> Result<ConnectOptions> {
         match self {
             Self::Open => Ok(ConnectOptions::new()),
@@ -106,9 +97,6 @@ impl Security {
 
 /// Replaces the certificate of the members with a new one from this authority. Each member uses it from the next
 /// connection on.
-///
-/// # Errors
-/// When it cannot be written.
 pub fn renew_the_servers(etcd: &EtcdCluster, by: &Authority, members: usize) -> Result<()> {
     let hosts = (0..members).filter_map(|member| etcd.host(member)).map(|host| host.address().to_string());
     let names: Vec<String> = ["127.0.0.1".to_owned(), "localhost".to_owned()].into_iter().chain(hosts).collect();
@@ -117,17 +105,11 @@ pub fn renew_the_servers(etcd: &EtcdCluster, by: &Authority, members: usize) -> 
 }
 
 /// Replaces the certificate of the clients with a new one from this authority. Each sidecar uses it after SIGHUP.
-///
-/// # Errors
-/// When it cannot be written.
 pub fn renew_the_clients(etcd: &EtcdCluster, by: &Authority) -> Result<()> {
     put(&by.client("rotated")?, &etcd.client_cert_file(), &etcd.client_key_file())
 }
 
 /// The authority that the cluster was started with.
-///
-/// # Errors
-/// When it has none.
 pub fn authority(etcd: &EtcdCluster) -> Result<&Authority> {
     etcd.authority.as_ref().context("the cluster was started without TLS")
 }

@@ -9,17 +9,11 @@ pub struct EtcdServer(EtcdCluster);
 
 impl EtcdServer {
     /// Starts one with default options.
-    ///
-    /// # Errors
-    /// When it does not come up, with the end of its log.
     pub async fn start() -> Result<Self> {
         Self::start_with(EtcdOptions::default()).await
     }
 
     /// Starts one with these options.
-    ///
-    /// # Errors
-    /// When it does not come up, with the end of its log.
     pub async fn start_with(options: EtcdOptions) -> Result<Self> {
         Ok(Self(EtcdCluster::start(EtcdOptions { members: 1, ..options }).await?))
     }
@@ -35,24 +29,16 @@ impl EtcdServer {
     }
 
     /// Starts it again after [`kill`](Self::kill), with the same ports and data, and waits until it answers.
-    ///
-    /// # Errors
-    /// When it does not come up, with the end of its log.
     pub async fn restart(&mut self) -> Result<()> {
         self.0.restart(0)?;
         self.0.wait_until_ready().await
     }
 
     /// SIGSTOP: the kernel still accepts connections, but nothing answers.
-    ///
-    /// # Errors
-    /// When it is not running.
     pub fn freeze(&self) -> Result<()> {
         self.0.freeze(0)
     }
 
-    /// # Errors
-    /// When it is not running.
     pub fn thaw(&self) -> Result<()> {
         self.0.thaw(0)
     }

@@ -20,9 +20,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl EtcdCluster {
     /// The member that leads the cluster, if the running ones agree on one.
-    ///
-    /// # Errors
-    /// When no running member answers.
     pub async fn leader(&self) -> Result<Option<usize>> {
         let mut leaders = Vec::new();
         let mut ids = Vec::new();
@@ -44,24 +41,16 @@ impl EtcdCluster {
     }
 
     /// Waits until the running members agree on a leader.
-    ///
-    /// # Errors
-    /// When they do not in time.
     pub async fn wait_for_leader(&self) -> Result<usize> {
         ON_ETCD.ok_async("the members agree on a leader", async || self.leader().await?.context("they do not")).await
     }
 
-    /// # Errors
-    /// When no member says it.
     pub async fn version(&self) -> Result<String> {
         self.ask(async |mut client| Ok(client.status().await?.version().to_owned())).await
     }
 
     /// Whether, in this etcd, a leader that was replaced while its disk stalled renews and revokes leases as if
     /// it still led. Fixed in 3.4.31 and 3.5.13.
-    ///
-    /// # Errors
-    /// When no member says its version.
     pub async fn trusts_a_stalled_leader(&self) -> Result<bool> {
         let version = self.version().await?;
         let mut numbers = version.split('.').skip(1).map(str::parse::<u32>);
@@ -76,9 +65,6 @@ impl EtcdCluster {
     }
 
     /// A client of one member, as root if authentication is enabled. Its requests fail after half a minute.
-    ///
-    /// # Errors
-    /// When it cannot connect or authenticate.
     pub async fn client(&self, member: usize) -> Result<Client> {
         let mut options = ConnectOptions::new().with_connect_timeout(CONNECT_TIMEOUT).with_timeout(REQUEST_TIMEOUT);
         if let Some(authority) = &self.authority {
@@ -110,9 +96,6 @@ impl EtcdCluster {
     }
 
     /// Puts a key, attached to `lease` when that is not 0. Returns the store's revision.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn put(&self, key: &str, value: &str, lease: i64) -> Result<i64> {
         let options = etcd_client::PutOptions::new().with_lease(lease);
         let response = self.any_client().await?.put(key, value, Some(options)).await?;
@@ -120,25 +103,16 @@ impl EtcdCluster {
     }
 
     /// A key's value.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn get(&self, key: &str) -> Result<Option<String>> {
         Ok(self.get_kv(key).await?.map(|kv| String::from_utf8_lossy(kv.value()).into_owned()))
     }
 
     /// A key with its revisions and lease.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn get_kv(&self, key: &str) -> Result<Option<etcd_client::KeyValue>> {
         Ok(self.any_client().await?.get(key, None).await?.take_kvs().into_iter().next())
     }
 
     /// The keys that begin with this text.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn keys_below(&self, prefix: &str) -> Result<Vec<etcd_client::KeyValue>> {
         let options = etcd_client::GetOptions::new().with_prefix();
         self.ask(async |mut client| Ok(client.get(prefix, Some(options.clone())).await?.take_kvs())).await
@@ -159,24 +133,16 @@ impl EtcdCluster {
     }
 
     /// Deletes a key. Returns the store's revision.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn delete(&self, key: &str) -> Result<i64> {
         revision(self.any_client().await?.delete(key, None).await?.header())
     }
 
-    /// # Errors
-    /// The error from etcd.
     pub async fn revoke(&self, lease: i64) -> Result<()> {
         self.any_client().await?.lease_revoke(lease).await?;
         Ok(())
     }
 
     /// Removes the history before this revision.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn compact(&self, revision: i64) -> Result<()> {
         let options = etcd_client::CompactionOptions::new().with_physical();
         self.any_client().await?.compact(revision, Some(options)).await?;
@@ -184,17 +150,11 @@ impl EtcdCluster {
     }
 
     /// The store's revision now.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn revision(&self) -> Result<i64> {
         revision(self.any_client().await?.get("revision", None).await?.header())
     }
 
     /// Switches authentication on, with a root user that this cluster's own clients use from now on.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn enable_auth(&mut self) -> Result<()> {
         let root = ("root".to_owned(), "root-password".to_owned());
         let mut client = self.any_client().await?;
@@ -207,9 +167,6 @@ impl EtcdCluster {
     }
 
     /// Adds a user that may read and write the keys that start with `prefix`.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn add_user(&self, user: &str, password: &str, prefix: &str) -> Result<()> {
         secrets::keep(password);
         let mut client = self.any_client().await?;
@@ -222,9 +179,6 @@ impl EtcdCluster {
     }
 
     /// Sets a user's password, and makes etcd forget the user's tokens.
-    ///
-    /// # Errors
-    /// The error from etcd.
     pub async fn change_password(&self, user: &str, password: &str) -> Result<()> {
         secrets::keep(password);
         self.any_client().await?.user_change_password(user, password).await?;

@@ -60,9 +60,6 @@ impl LoggedRequest {
 impl ApiServer {
     /// All requests of service accounts in this namespace so far, in the order of their answers. Requests with a
     /// refused token belong to no account, so they are missing.
-    ///
-    /// # Errors
-    /// When the log cannot be read.
     pub fn requests(&self, namespace: &str) -> Result<Vec<LoggedRequest>> {
         let log = fs::read_to_string(self.path(FILE)).context("there is no audit log")?;
         let mut requests = Vec::new();

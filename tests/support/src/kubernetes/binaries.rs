@@ -6,9 +6,6 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result};
 
 /// A program of Kubernetes: from the folder in `BELLWETHER_KUBE_ASSETS` or `KUBEBUILDER_ASSETS`, else on the PATH.
-///
-/// # Errors
-/// When there is none, with what to do.
 pub fn kubernetes_binary(name: &str) -> Result<PathBuf> {
     find(name, &["BELLWETHER_KUBE_ASSETS", "KUBEBUILDER_ASSETS"]).with_context(|| {
         format!("no {name}: run the tests through `make test`, or set BELLWETHER_KUBE_ASSETS to the folder that has it")
@@ -16,9 +13,6 @@ pub fn kubernetes_binary(name: &str) -> Result<PathBuf> {
 }
 
 /// A program of a Kubernetes node: from the folder in `BELLWETHER_CLUSTER_BIN`.
-///
-/// # Errors
-/// When there is none, with what to do.
 pub fn node_binary(name: &str) -> Result<PathBuf> {
     find(name, &["BELLWETHER_CLUSTER_BIN"]).with_context(|| {
         format!("no {name}: run this with `scripts/tools.sh with cluster -- …`, or set BELLWETHER_CLUSTER_BIN to the folder that has it")
@@ -26,9 +20,6 @@ pub fn node_binary(name: &str) -> Result<PathBuf> {
 }
 
 /// Helm, by its major version: `helm-3` or `helm-4` from the folder in `BELLWETHER_HELM_BIN`, else on the PATH.
-///
-/// # Errors
-/// When there is none, with what to do.
 pub fn helm_binary(major: u8) -> Result<PathBuf> {
     let name = format!("helm-{major}");
     find(&name, &["BELLWETHER_HELM_BIN"]).with_context(|| {

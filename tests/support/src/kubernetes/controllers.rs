@@ -33,17 +33,11 @@ pub struct ControllerManager {
 
 impl ControllerManager {
     /// Starts one and waits until its controllers work.
-    ///
-    /// # Errors
-    /// When the program is missing, with what to do, or does not come up, with the end of its log.
     pub fn start(server: &ApiServer) -> Result<Self> {
         Self::start_these(server, &CONTROLLERS)
     }
 
     /// Starts one with all controllers that a cluster usually has.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start).
     pub fn start_all(server: &ApiServer) -> Result<Self> {
         Self::start_these(server, &["*"])
     }
@@ -86,9 +80,6 @@ pub struct Elector {
 
 impl Elector {
     /// Starts one that takes part in the election with this Lease.
-    ///
-    /// # Errors
-    /// When the program is missing, with what to do.
     pub fn start(server: &ApiServer, namespace: &str, lease: &str) -> Result<Self> {
         let mut command = Command::new(kubernetes_binary("kube-controller-manager")?);
         command.arg("--controllers=ttl-controller");
@@ -96,9 +87,6 @@ impl Elector {
     }
 
     /// The same with a kube-scheduler, which has `ReleaseOnCancel`. `None`: this machine has none.
-    ///
-    /// # Errors
-    /// When it cannot be started.
     pub fn start_releasing(server: &ApiServer, namespace: &str, lease: &str) -> Result<Option<Self>> {
         let Ok(program) = kubernetes_binary("kube-scheduler") else { return Ok(None) };
         Self::spawn(Command::new(program), server, namespace, lease).map(Some)

@@ -45,9 +45,6 @@ impl TokenMount {
     }
 
     /// Replaces the token in one step, as the kubelet does.
-    ///
-    /// # Errors
-    /// When it cannot be written.
     pub fn replace_token(&self, token: &str) -> Result<()> {
         secrets::keep(token);
         let new = self.folder().join(".token");
@@ -57,9 +54,6 @@ impl TokenMount {
 
     /// A kubeconfig that reads the token from the file. The address is that of the server, or of a proxy in front of
     /// it.
-    ///
-    /// # Errors
-    /// When it cannot be written.
     pub fn kubeconfig(&self, server: SocketAddr) -> Result<PathBuf> {
         let file = self.directory.path().join("kubeconfig");
         let user = json!({"tokenFile": self.token_file()});
@@ -72,9 +66,6 @@ impl TokenMount {
     /// where the kubelet mounts it, and the environment names the server. Other processes see no difference.
     ///
     /// This needs root, or user namespaces in which the program is root. Not all machines allow them.
-    ///
-    /// # Errors
-    /// When it cannot be written.
     pub fn in_cluster(&self, binary: &Path, server: SocketAddr) -> Result<PathBuf> {
         let script = self.directory.path().join("in-cluster");
         let namespaces = crate::namespaces::for_mounts()?.join(" ");
@@ -94,9 +85,6 @@ impl TokenMount {
 
 impl ApiServer {
     /// The files that the kubelet would mount into a container of this pod.
-    ///
-    /// # Errors
-    /// When the server gives no token.
     pub fn mount_token(&self, namespace: &str, pod: &str) -> Result<TokenMount> {
         let directory = TempDir::with_prefix("bellwether-pod-")?;
         let mount = TokenMount { namespace: namespace.to_owned(), directory };

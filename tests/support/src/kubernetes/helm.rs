@@ -41,9 +41,6 @@ pub struct Helm {
 
 impl Helm {
     /// Helm 3 or 4, for this server.
-    ///
-    /// # Errors
-    /// When Helm is missing or fails, with its output.
     pub fn new(major: u8, server: &ApiServer) -> Result<Self> {
         let home = TempDir::with_prefix("bellwether-helm-")?;
         let kubeconfig = home.path().join("kubeconfig");
@@ -52,9 +49,6 @@ impl Helm {
     }
 
     /// From now on, Helm and the shell have only the built-in role `admin` in this namespace.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn act_as_namespace_admin(&self, server: &ApiServer, namespace: &str) -> Result<()> {
         let (admin, team) = (server.admin(), "team");
         admin.create_service_account(namespace, team)?;
@@ -71,9 +65,6 @@ impl Helm {
     }
 
     /// Runs a command that must succeed.
-    ///
-    /// # Errors
-    /// When Helm is missing or fails, with its output.
     pub fn run(&self, namespace: &str, arguments: &[&str]) -> Result<HelmOutput> {
         let home = |name: &str| self.home.path().join(name);
         let mut command = Command::new(&self.binary);
@@ -92,9 +83,6 @@ impl Helm {
     }
 
     /// Runs a line for a shell with `helm` and `kubectl`, in the top folder of the repository, and returns its output.
-    ///
-    /// # Errors
-    /// When it fails, with its output.
     pub fn shell(&self, line: &str) -> Result<String> {
         let programs = self.home.path().join("programs");
         if !programs.exists() {
@@ -111,9 +99,6 @@ impl Helm {
     }
 
     /// The objects from `helm template` for the chart as the release `demo`, with these arguments.
-    ///
-    /// # Errors
-    /// When Helm is missing or fails, with its output.
     pub fn template(&self, namespace: &str, arguments: &[&str]) -> Result<Vec<Manifest>> {
         let chart = chart();
         let chart = chart.to_str().context("the path is not UTF-8")?;
@@ -130,9 +115,6 @@ pub fn chart() -> PathBuf {
 }
 
 /// The chart's CI values files.
-///
-/// # Errors
-/// When they cannot be read.
 pub fn ci_values() -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(chart().join("ci"))? {

@@ -15,9 +15,6 @@ const SCRIPT: &str = r#"cat; for _ in 1 2 3 4 5; do rm -rf -- "$@" && exit; slee
 static OPEN: Mutex<Vec<ChildStdin>> = Mutex::new(Vec::new());
 
 /// Deletes these directories when this process has ended.
-///
-/// # Errors
-/// When the process that does it cannot be started.
 pub(super) fn delete_after_exit(directories: &[&Path]) -> Result<()> {
     let mut command = Command::new("sh");
     command.args(["-c", SCRIPT, "janitor"]).args(directories);

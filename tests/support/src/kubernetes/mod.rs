@@ -98,17 +98,11 @@ struct OwnServer {
 
 impl ApiServer {
     /// Starts one and waits until it is ready.
-    ///
-    /// # Errors
-    /// When a program is missing, with what to do, or does not come up, with the end of its log.
     pub fn start() -> Result<Self> {
         Self::start_with(&[])
     }
 
     /// Starts one with further arguments.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start).
     pub fn start_with(arguments: &[&str]) -> Result<Self> {
         let etcd_options = EtcdOptions {
             // A single member elects itself. Short times make the start faster.
@@ -179,9 +173,6 @@ impl ApiServer {
     }
 
     /// Requests of the user that the token belongs to.
-    ///
-    /// # Errors
-    /// When the client cannot be set up.
     pub fn client(&self, token: &str) -> Result<ApiClient> {
         ApiClient::new(self.address, &self.ca_file(), token)
     }
@@ -214,18 +205,12 @@ impl ApiServer {
     }
 
     /// Starts it again after [`kill`](Self::kill), with the same port and data, and waits until it is ready.
-    ///
-    /// # Errors
-    /// When it does not come up, with the end of its log.
     pub fn restart(&mut self) -> Result<()> {
         self.spawn()?;
         self.wait_until_ready()
     }
 
     /// SIGSTOP: the kernel still accepts connections, but nothing answers.
-    ///
-    /// # Errors
-    /// When it is not running.
     pub fn freeze(&mut self) -> Result<()> {
         let process = self.running()?;
         process.signal(Signal::SIGSTOP)?;
@@ -236,8 +221,6 @@ impl ApiServer {
         Ok(())
     }
 
-    /// # Errors
-    /// When it is not running.
     pub fn thaw(&mut self) -> Result<()> {
         self.running()?.signal(Signal::SIGCONT)
     }

@@ -43,9 +43,6 @@ impl Manifest {
 }
 
 /// The documents of a YAML text, which are separated by lines of `---`; empty ones are left out.
-///
-/// # Errors
-/// When it is not YAML.
 pub fn manifests(yaml: &str) -> Result<Vec<Manifest>> {
     let mut documents = vec![String::new()];
     for line in yaml.lines() {
@@ -68,9 +65,6 @@ pub fn manifests(yaml: &str) -> Result<Vec<Manifest>> {
 
 impl ApiClient {
     /// Creates a namespace with a unique name that begins with `prefix`. Returns the name.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn create_namespace(&self, prefix: &str, security: PodSecurity) -> Result<String> {
         static COUNT: AtomicUsize = AtomicUsize::new(0);
         // Other processes use the same server.
@@ -87,9 +81,6 @@ impl ApiClient {
     }
 
     /// Creates a service account.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn create_service_account(&self, namespace: &str, name: &str) -> Result<()> {
         let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts");
         self.post(&path, &json!({"metadata": {"name": name}}))?.ok()?;
@@ -128,9 +119,6 @@ impl ApiClient {
     }
 
     /// Whether a service account has a right in its namespace.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn may(&self, namespace: &str, service_account: &str, verb: &str, group: &str, resource: &str) -> Result<bool> {
         let review = json!({"spec": {
             "user": format!("system:serviceaccount:{namespace}:{service_account}"),
@@ -201,9 +189,6 @@ impl ApiClient {
     }
 
     /// The names of everything in a namespace, as `kind/name`, without what the control plane itself creates there.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn contents(&self, namespace: &str, versions: &[&str]) -> Result<Vec<String>> {
         let mut found = Vec::new();
         for version in versions {
@@ -228,9 +213,6 @@ impl ApiClient {
     }
 
     /// The ready addresses of a Service, from its `EndpointSlices`, sorted.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn service_addresses(&self, namespace: &str, service: &str) -> Result<Vec<String>> {
         let selector = format!("labelSelector=kubernetes.io/service-name%3D{service}");
         let path = format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices?{selector}");
@@ -245,9 +227,6 @@ impl ApiClient {
     }
 
     /// The events of a namespace, as `events.k8s.io/v1` has them, oldest first.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn events(&self, namespace: &str) -> Result<Vec<Value>> {
         let list = self.get(&format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events"))?.ok()?;
         let mut events = list["items"].as_array().cloned().context("the answer has no list of events")?;

@@ -139,17 +139,11 @@ fn path(namespace: &str, name: &str) -> String {
 
 impl ApiClient {
     /// Creates a pod, bound to its node and pending.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn create_pod(&self, namespace: &str, options: &PodOptions) -> Result<PodView> {
         PodView::of(&self.post(&format!("/api/v1/namespaces/{namespace}/pods"), &options.object())?.ok()?)
     }
 
     /// Deletes a pod, at once.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn delete_pod(&self, namespace: &str, name: &str) -> Result<()> {
         self.delete(&path(namespace, name))?.ok()?;
         Ok(())
@@ -157,9 +151,6 @@ impl ApiClient {
 
     /// Requests the end of a pod in this many seconds. There is no kubelet that ends it, so it stays as long as the
     /// test runs.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn delete_pod_within(&self, namespace: &str, name: &str, seconds: u32) -> Result<()> {
         let body = json!({"gracePeriodSeconds": seconds}).to_string();
         self.request(Method::DELETE, &path(namespace, name), Content::Json, body)?.ok()?;
@@ -183,9 +174,6 @@ impl ApiClient {
     }
 
     /// The pods that a label selector selects; an empty one selects all.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn pods(&self, namespace: &str, selector: &str) -> Result<Vec<PodView>> {
         let selector = selector.replace('=', "%3D").replace(',', "%2C").replace('!', "%21");
         let list = self.get(&format!("/api/v1/namespaces/{namespace}/pods?labelSelector={selector}"))?.ok()?;
@@ -193,17 +181,11 @@ impl ApiClient {
     }
 
     /// Changes a pod, for example with `{"metadata": {"labels": {…}}}`. `null` removes a value.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn merge_patch_pod(&self, namespace: &str, name: &str, patch: &Value) -> Result<PodView> {
         PodView::of(&self.patch(&path(namespace, name), Content::MergePatch, patch)?.ok()?)
     }
 
     /// Does for a pending pod what the scheduler and a kubelet would do: it is bound, runs and is ready at this address.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn run_pod(&self, namespace: &str, name: &str, address: &str) -> Result<()> {
         // `EndpointSlices` leave out a pod whose node does not exist.
         self.apply_object("", &json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": NODE}}))?.ok()?;
@@ -223,9 +205,6 @@ impl ApiClient {
     }
 
     /// Writes what a kubelet writes about the container `app`: its state, and how often it was restarted.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn write_container_state(&self, namespace: &str, name: &str, state: &Value, restarts: u32) -> Result<()> {
         let runs = state["running"].is_object();
         let container = json!({
@@ -238,9 +217,6 @@ impl ApiClient {
     }
 
     /// Writes the conditions `ContainersReady` and `Ready`. They differ when the node's kubelet is silent.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn write_conditions(&self, namespace: &str, name: &str, containers_ready: bool, ready: bool) -> Result<()> {
         let conditions = [("ContainersReady", containers_ready), ("Ready", ready)]
             .map(|(kind, holds)| json!({"type": kind, "status": if holds { "True" } else { "False" }}));
@@ -251,9 +227,6 @@ impl ApiClient {
 
     /// A token of the pod's service account, as a kubelet requests and projects it. It is valid as long as the pod
     /// exists, and tells the server which pod it belongs to. Each call returns another one; earlier ones stay valid.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn pod_token(&self, namespace: &str, pod: &str) -> Result<String> {
         let object = self.pod_object(namespace, pod)?;
         let account = object["spec"]["serviceAccountName"].as_str().context("the pod has no service account")?;
@@ -262,9 +235,6 @@ impl ApiClient {
     }
 
     /// A token of a service account that is bound to nothing else.
-    ///
-    /// # Errors
-    /// The error from the server.
     pub fn unbound_token(&self, namespace: &str, service_account: &str) -> Result<String> {
         self.token(namespace, service_account, &json!({}))
     }

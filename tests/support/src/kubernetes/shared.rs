@@ -26,8 +26,6 @@ pub struct SharedServers {
 }
 
 impl SharedServers {
-    /// # Errors
-    /// When one is missing, with what to do, or does not come up, with the end of its log.
     pub fn start() -> Result<Self> {
         let server = ApiServer::start()?;
         server.write_address()?;

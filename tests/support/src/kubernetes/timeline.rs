@@ -74,9 +74,6 @@ pub struct PodTimeline {
 
 impl PodTimeline {
     /// Begins with the existing pods, and then follows their changes.
-    ///
-    /// # Errors
-    /// When the pods cannot be listed.
     pub fn start(server: &ApiServer, namespace: &str) -> Result<Self> {
         let client = server.admin().clone();
         let shared = Arc::new(SharedPodChanges::default());
@@ -94,9 +91,6 @@ impl PodTimeline {
     }
 
     /// Waits until `is_it` accepts the changes so far, and returns them.
-    ///
-    /// # Errors
-    /// When it is not `within` this time, with the changes so far.
     pub fn wait_for(&self, within: Duration, is_it: impl Fn(&[PodChange]) -> bool) -> Result<Vec<PodChange>> {
         let deadline = Moment::now().after(within);
         let mut record = self.shared.record();
@@ -111,9 +105,6 @@ impl PodTimeline {
     }
 
     /// Waits until all changes up to now have been seen.
-    ///
-    /// # Errors
-    /// When it is not in time.
     pub fn catch_up(&self) -> Result<Vec<PodChange>> {
         let now = self.client.pods(&self.namespace, "")?;
         self.wait_for(PATIENCE, |changes| {

@@ -41,9 +41,6 @@ add chain inet lab out { type filter hook output priority 0; policy accept; }
 
 impl Host {
     /// Blocks packets between this host and another, one way, for open connections and for later ones.
-    ///
-    /// # Errors
-    /// When `nft` is missing or fails.
     pub fn block(&self, peer: &PacketPeer, way: PacketDirection, verdict: BlockAction) -> Result<()> {
         let whose = match (peer, way) {
             (PacketPeer::Host(host), PacketDirection::In) => format!("ip saddr {}", host.address()),
@@ -64,9 +61,6 @@ impl Host {
     }
 
     /// Blocks packets between this host and another, both ways.
-    ///
-    /// # Errors
-    /// As [`block`](Self::block).
     pub fn cut_off_from(&self, other: &Self, verdict: BlockAction) -> Result<()> {
         let other = PacketPeer::Host(other.clone());
         self.block(&other, PacketDirection::In, verdict)?;
@@ -74,18 +68,12 @@ impl Host {
     }
 
     /// Blocks everything that comes to this host or goes out of it.
-    ///
-    /// # Errors
-    /// As [`block`](Self::block).
     pub fn isolate(&self, verdict: BlockAction) -> Result<()> {
         self.block(&PacketPeer::Everybody, PacketDirection::In, verdict)?;
         self.block(&PacketPeer::Everybody, PacketDirection::Out, verdict)
     }
 
     /// Removes all rules of this host.
-    ///
-    /// # Errors
-    /// As [`block`](Self::block).
     pub fn open(&self) -> Result<()> {
         self.nft("add table inet lab\ndelete table inet lab\n")
     }

@@ -49,25 +49,17 @@ impl Host {
     }
 
     /// A command that runs on this host. `nsenter` is replaced by the program, so the process id stays the same.
-    ///
-    /// # Errors
-    /// When there is no `nsenter`.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Result<Command> {
         let mut command = Command::new(tools::program("nsenter")?);
         command.arg(format!("--net={}", self.0.namespace.display())).arg("--").arg(program);
         Ok(command)
     }
 
-    /// # Errors
-    /// When the host is gone.
     pub fn network(&self) -> Result<NetworkNamespace> {
         NetworkNamespace::open(&self.0.namespace).with_context(|| format!("no host {}", self.name()))
     }
 
     /// Runs a function on the host, on a thread of its own.
-    ///
-    /// # Errors
-    /// When the host cannot be entered, or no thread be started.
     pub fn within<T: Send>(&self, work: impl FnOnce() -> T + Send) -> Result<T> {
         thread::scope(|scope| {
             let work = move || {
@@ -80,17 +72,11 @@ impl Host {
     }
 
     /// Pulls the cable: the interface loses its carrier, and nothing comes or goes.
-    ///
-    /// # Errors
-    /// When `ip` fails.
     pub fn unplug(&self) -> Result<()> {
         self.link("down")
     }
 
     /// Puts the cable back.
-    ///
-    /// # Errors
-    /// When `ip` fails.
     pub fn plug_in(&self) -> Result<()> {
         self.link("up")
     }

@@ -17,9 +17,6 @@ pub struct NetworkNamespace(Arc<File>);
 
 impl NetworkNamespace {
     /// The namespace that a file names: below `/run/netns`, or `/proc/<pid>/ns/net`.
-    ///
-    /// # Errors
-    /// When there is no such file.
     pub fn open(file: &Path) -> Result<Self> {
         Ok(Self(Arc::new(File::open(file).with_context(|| format!("no network {}", file.display()))?)))
     }
@@ -34,17 +31,11 @@ impl NetworkNamespace {
 
     /// Moves this thread there for good. Sockets that it creates from now on belong to this network; existing ones do
     /// not.
-    ///
-    /// # Errors
-    /// When the kernel refuses.
     pub fn enter(&self) -> Result<()> {
         setns(&*self.0, CloneFlags::CLONE_NEWNET).context("cannot enter another network")
     }
 
     /// Runs `nft` orders in this network.
-    ///
-    /// # Errors
-    /// When `nft` is missing or fails.
     pub fn nft(&self, orders: &str) -> Result<()> {
         let mut command = Command::new(tools::program("nsenter")?);
         command.arg(format!("--net=/proc/{}/fd/{}", process::id(), self.0.as_raw_fd())).arg("--");

@@ -71,17 +71,11 @@ pub struct Postgres {
 
 impl Postgres {
     /// Starts a server without TLS, and waits until it answers.
-    ///
-    /// # Errors
-    /// When it does not start, with its log.
     pub fn start() -> Result<Self> {
         Self::start_with(&PostgresOptions::default())
     }
 
     /// Starts a server, and waits until it answers.
-    ///
-    /// # Errors
-    /// When it does not start, with its log.
     pub fn start_with(options: &PostgresOptions) -> Result<Self> {
         let mut server = Self::without_data()?;
         server.create_data()?;
@@ -161,33 +155,21 @@ impl Postgres {
 
     /// Runs SQL as the superuser in [`DATABASE`]. Returns one line for each row, with `|` between values, and no line end
     /// after the last.
-    ///
-    /// # Errors
-    /// When a statement fails, with the server's message.
     pub fn sql(&self, sql: &str) -> Result<String> {
         self.sql_in(DATABASE, sql)
     }
 
     /// Like [`sql`](Self::sql), in another database.
-    ///
-    /// # Errors
-    /// When a statement fails, with the server's message.
     pub fn sql_in(&self, database: &str, sql: &str) -> Result<String> {
         Ok(run_command(self.psql(database), sql)?.trim_end_matches('\n').to_owned())
     }
 
     /// Waits until a query returns true.
-    ///
-    /// # Errors
-    /// When it fails, or does not in time.
     pub fn wait_until(&self, query: &str) -> Result<()> {
         Wait::SELDOM.until(query, || Ok(self.sql(query)? == "t"))
     }
 
     /// Creates a user that may only connect. No sidecar may print its password.
-    ///
-    /// # Errors
-    /// When the server refuses.
     pub fn create_user(&self, name: &str, password: &str) -> Result<()> {
         secrets::keep(password);
         let mut psql = self.psql(DATABASE);
@@ -202,9 +184,6 @@ impl Postgres {
     }
 
     /// SIGSTOP for all its processes. The kernel still accepts connections.
-    ///
-    /// # Errors
-    /// When it does not run.
     pub fn freeze(&mut self) -> Result<()> {
         let postmaster = self.postmaster.as_mut().context("PostgreSQL does not run")?;
         postmaster.signal(Signal::SIGSTOP)?;
@@ -215,9 +194,6 @@ impl Postgres {
     }
 
     /// SIGCONT for all its processes.
-    ///
-    /// # Errors
-    /// When it does not run.
     pub fn thaw(&mut self) -> Result<()> {
         self.signal_all(Signal::SIGCONT)
     }
@@ -233,9 +209,6 @@ impl Postgres {
     }
 
     /// SIGKILL for all its processes. Returns when they have ended.
-    ///
-    /// # Errors
-    /// When it does not run.
     pub fn kill9(&mut self) -> Result<()> {
         self.freeze()?;
         let children: Vec<_> = self.postmaster.iter().flat_map(|it| children_of(it.pid())).collect();
@@ -255,9 +228,6 @@ impl Postgres {
     }
 
     /// Stops it as `pg_ctl stop` does: it ends all sessions and writes a checkpoint.
-    ///
-    /// # Errors
-    /// When it does not run, or does not stop in time.
     pub fn stop(&mut self) -> Result<()> {
         let mut postmaster = self.postmaster.take().context("PostgreSQL does not run")?;
         postmaster.signal(Signal::SIGINT)?;
@@ -265,9 +235,6 @@ impl Postgres {
     }
 
     /// Stops it if it runs, starts it again on the same port, and waits until it answers.
-    ///
-    /// # Errors
-    /// When it does not start, with its log.
     pub fn restart(&mut self) -> Result<()> {
         if self.postmaster.is_some() {
             self.stop()?;

@@ -27,9 +27,6 @@ pub struct PgBouncer {
 
 impl PgBouncer {
     /// Starts it on a free loopback port, and waits until it listens.
-    ///
-    /// # Errors
-    /// When it does not start, with its log.
     pub fn start(server: &Postgres, mode: PoolMode) -> Result<Self> {
         let (address, folder) = (free_loopback_address()?, ServerFolder::new()?);
         let mode = match mode {

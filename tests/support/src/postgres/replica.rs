@@ -15,9 +15,6 @@ const REPLICATION_PASSWORD: &str = "password-of-replicator";
 
 impl Postgres {
     /// Starts a replica server of this one, and waits until it answers.
-    ///
-    /// # Errors
-    /// When it does not start, with its log.
     pub fn replica(&self) -> Result<Self> {
         self.sql(&format!(
             "DROP USER IF EXISTS {REPLICATION_USER};
@@ -29,9 +26,6 @@ impl Postgres {
     }
 
     /// Starts a synchronous replica server whose confirmations are late, so each commit of this server takes `delay`.
-    ///
-    /// # Errors
-    /// When it does not start, with its log.
     pub fn slow_replica(&self, delay: Duration) -> Result<Self> {
         let replica = self.replica()?;
         self.sql("ALTER SYSTEM SET synchronous_standby_names = '*'; SELECT pg_reload_conf()")?;
@@ -41,9 +35,6 @@ impl Postgres {
     }
 
     /// Replaces the data of this stopped server with a copy of the primary's, and starts it as a replica server.
-    ///
-    /// # Errors
-    /// When it does not start, with its log.
     pub fn follow(&mut self, primary: &Self) -> Result<()> {
         assert!(self.postmaster.is_none(), "a running server cannot get other data");
         let data = self.folder.path().join("data");
@@ -65,9 +56,6 @@ impl Postgres {
     }
 
     /// Waits until this replica server has all that the primary has committed by now.
-    ///
-    /// # Errors
-    /// When it does not in time.
     pub fn catch_up_with(&self, primary: &Self) -> Result<()> {
         let position = primary.sql("SELECT pg_current_wal_flush_lsn()")?;
         self.wait_until(&format!("SELECT pg_last_wal_replay_lsn() >= '{position}'")).with_context(|| self.log())

@@ -71,17 +71,11 @@ pub struct Proxy {
 
 impl Proxy {
     /// Listens on a free loopback port and forwards to `server`.
-    ///
-    /// # Errors
-    /// When it cannot listen.
     pub fn start(server: SocketAddr) -> Result<Self> {
         Self::start_on((Ipv4Addr::LOCALHOST, 0).into(), server)
     }
 
     /// Listens on this address (port 0: a free one) and forwards to `server`.
-    ///
-    /// # Errors
-    /// When it cannot listen.
     pub fn start_on(address: SocketAddr, server: SocketAddr) -> Result<Self> {
         // This bind is not async, so the caller may be inside a runtime of its own.
         let listener =

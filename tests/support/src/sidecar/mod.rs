@@ -52,9 +52,6 @@ pub struct Sidecar {
 
 impl Sidecar {
     /// Starts it and waits until all its ports are open.
-    ///
-    /// # Errors
-    /// When it exits, with its log in the message, or does not listen in time.
     pub fn start(options: &SidecarOptions) -> Result<Self> {
         if options.host.is_some() {
             return Self::start_at(options.clone(), HOST_HTTP, HOST_TELEMETRY);
@@ -71,9 +68,6 @@ impl Sidecar {
     }
 
     /// Starts it, and waits until it has read the lock. So the order of the starts is the order in the line.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start), and when it does not get that far.
     pub fn start_in_line(options: &SidecarOptions) -> Result<Self> {
         let sidecar = Self::start(options)?;
         sidecar.wait_until_in_line()?;
@@ -81,9 +75,6 @@ impl Sidecar {
     }
 
     /// Starts it, and waits until it leads. Also returns its term.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start), and when it does not lead in time.
     pub fn start_leader(options: &SidecarOptions) -> Result<(Self, u64)> {
         let sidecar = Self::start(options)?;
         let term = sidecar.wait_until_leading()?;
@@ -91,9 +82,6 @@ impl Sidecar {
     }
 
     /// Starts it, and waits until it stands by and knows that `leader` leads.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start), and when it does not in time.
     pub fn start_standby(options: &SidecarOptions, leader: &str) -> Result<Self> {
         let sidecar = Self::start(options)?;
         sidecar.wait_for(|status, body| status == 503 && body["state"] == "standby" && body["name"] == leader)?;
@@ -101,9 +89,6 @@ impl Sidecar {
     }
 
     /// Starts it on these addresses.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start).
     pub fn start_at(options: SidecarOptions, http: SocketAddr, telemetry: SocketAddr) -> Result<Self> {
         let mut process = Process::spawn(options.command(http, telemetry)?)?;
         let stdout = OutputLines::read(process.child_mut().stdout.take().context("stdout is not piped")?)?;
@@ -114,9 +99,6 @@ impl Sidecar {
     }
 
     /// Starts it again, on the same ports, after it has exited or been killed.
-    ///
-    /// # Errors
-    /// As [`start`](Self::start).
     pub fn restart(&mut self) -> Result<()> {
         if self.process.exited()?.is_none() {
             self.process.signal(Signal::SIGKILL)?;
@@ -231,9 +213,6 @@ impl Sidecar {
     }
 
     /// Waits until `is_it` accepts an answer of `/leader`, and returns its body.
-    ///
-    /// # Errors
-    /// When it does not happen in time; the message has the last answer and the log.
     pub fn wait_for(&self, is_it: impl Fn(u16, &Value) -> bool) -> Result<Value> {
         self.with_log(Wait::OFTEN.ok("an answer of /leader", || {
             let (status, body) = self.leader()?;
@@ -243,47 +222,31 @@ impl Sidecar {
     }
 
     /// Waits until it has read the lock: it leads, stands by or observes.
-    ///
-    /// # Errors
-    /// When it does not in time.
     pub fn wait_until_in_line(&self) -> Result<()> {
         self.wait_for(|_, body| body["state"] != "starting").map(drop)
     }
 
     /// Waits until it leads, and returns its term.
-    ///
-    /// # Errors
-    /// When it does not in time.
     pub fn wait_until_leading(&self) -> Result<u64> {
         let body = self.wait_for(|status, _| status == 200)?;
         body["term"].as_u64().context("the leader's answer has no term")
     }
 
     /// Starts polling its `/leader`.
-    ///
-    /// # Errors
-    /// When no thread can be started.
     pub fn poll(&self, options: PollerOptions) -> Result<Poller> {
         let network = self.options.host.as_ref().map(Host::network).transpose()?;
         Poller::start_on(network, self.http, options)
     }
 
-    /// # Errors
-    /// When it has exited.
     pub fn signal(&mut self, signal: Signal) -> Result<()> {
         self.process.signal(signal)
     }
 
     /// SIGSTOP: it does nothing until [`thaw`](Self::thaw), while the kernel keeps its connections open.
-    ///
-    /// # Errors
-    /// When it has exited.
     pub fn freeze(&mut self) -> Result<()> {
         self.signal(Signal::SIGSTOP)
     }
 
-    /// # Errors
-    /// When it has exited.
     pub fn thaw(&mut self) -> Result<()> {
         self.signal(Signal::SIGCONT)
     }
@@ -299,17 +262,11 @@ impl Sidecar {
     }
 
     /// Its exit status, if it has exited.
-    ///
-    /// # Errors
-    /// When the kernel does not report it.
     pub fn exited(&mut self) -> Result<Option<ExitStatus>> {
         self.process.exited()
     }
 
     /// Waits for its exit and the end of its output.
-    ///
-    /// # Errors
-    /// When it does not exit in time.
     pub fn wait_exit(&mut self) -> Result<ExitStatus> {
         let status = self.process.wait_exit()?;
         self.stdout.finish();
@@ -324,9 +281,6 @@ impl Sidecar {
     }
 
     /// Waits until its stdout has exactly these lines. Requests may show an event before its line is written.
-    ///
-    /// # Errors
-    /// When it does not in time.
     pub fn wait_for_stdout(&self, lines: &[&str]) -> Result<()> {
         wait_for(&format!("{lines:?} on stdout"), || Ok(self.stdout() == lines))
             .with_context(|| format!("{} has printed {:?}", self.identity(), self.stdout()))
@@ -339,9 +293,6 @@ impl Sidecar {
     }
 
     /// Waits for a line of the log that contains `text`.
-    ///
-    /// # Errors
-    /// When there is none in time.
     pub fn wait_for_log(&self, text: &str) -> Result<String> {
         let line = || Ok(self.log().into_iter().find(|line| line.contains(text)));
         self.with_log(wait_for_some(&format!("{text:?} in the log"), line))

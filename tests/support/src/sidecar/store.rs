@@ -66,9 +66,6 @@ pub struct LockStore {
 
 impl LockStore {
     /// A file lock, with a `--lock-dir` of its own.
-    ///
-    /// # Errors
-    /// When there is no temporary folder.
     pub fn file() -> Result<Self> {
         let store = Self::without_server(Lock::File)?;
         let folder = store.lock_dir();
@@ -78,9 +75,6 @@ impl LockStore {
     }
 
     /// Starts the server that this lock needs. `etcd` is for the locks in etcd.
-    ///
-    /// # Errors
-    /// When the server does not come up, with the end of its log.
     pub async fn start(lock: Lock, etcd: EtcdOptions) -> Result<Self> {
         let store = Self::without_server(lock)?;
         Ok(match lock {
@@ -158,9 +152,6 @@ impl LockStore {
     }
 
     /// The file lock's record of the election `test`. `None`: no candidate has written it yet.
-    ///
-    /// # Errors
-    /// When the file cannot be read, or is not JSON.
     pub fn record(&self) -> Result<Option<Value>> {
         match fs::read(self.lock_dir().join(RECORD)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -204,9 +195,6 @@ impl LockStore {
     }
 
     /// The sorted names of all records of named locks in the election `test`, without those that stay for ever.
-    ///
-    /// # Errors
-    /// When the store cannot be read.
     pub async fn records_of_locks(&self) -> Result<Vec<String>> {
         let mut names: Vec<String> = match &self.server {
             Server::None => {
@@ -240,9 +228,6 @@ impl LockStore {
     }
 
     /// Copies one of [`records_of_locks`](Self::records_of_locks). In etcd the copy has no lease.
-    ///
-    /// # Errors
-    /// When the store refuses.
     pub async fn copy_record_of_locks(&self, name: &str, copy: &str) -> Result<()> {
         match &self.server {
             Server::None => {
@@ -276,33 +261,23 @@ impl LockStore {
         Ok(())
     }
 
-    /// # Errors
-    /// When the lock is not in etcd.
     pub fn etcd(&self) -> Result<&EtcdServer> {
         let Server::Etcd(etcd) = &self.server else { bail!("the lock is not in etcd") };
         Ok(etcd)
     }
 
-    /// # Errors
-    /// When the lock is not in PostgreSQL.
     pub fn postgres(&self) -> Result<&Postgres> {
         let Server::Postgres(server) = &self.server else { bail!("the lock is not in PostgreSQL") };
         Ok(server)
     }
 
     /// The API server, and the namespace of the lock.
-    ///
-    /// # Errors
-    /// When the lock is not a Lease.
     pub fn api_server(&self) -> Result<(&ApiServer, &str)> {
         let Server::Kubernetes(server) = &self.server else { bail!("the lock is not a Lease") };
         Ok((server, self.arguments.last().context("the last argument is the namespace")?))
     }
 
     /// The etcd, to break it.
-    ///
-    /// # Errors
-    /// When the lock is not in etcd.
     pub fn etcd_mut(&mut self) -> Result<&mut EtcdServer> {
         let Server::Etcd(etcd) = &mut self.server else { bail!("the lock is not in etcd") };
         Ok(etcd)
