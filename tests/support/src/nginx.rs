@@ -42,13 +42,11 @@ impl Mesh {
         Ok(Self { entrance, old_address, to_new_address, _nginx: nginx, _folder: folder })
     }
 
-    #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.entrance.address()
     }
 
     /// How many connections clients have opened.
-    #[must_use]
     pub fn accepted(&self) -> usize {
         self.entrance.accepted()
     }

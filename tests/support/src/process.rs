@@ -117,7 +117,6 @@ impl Process {
         Ok(Self { child, exited: None })
     }
 
-    #[must_use]
     pub fn pid(&self) -> u32 {
         self.child.id()
     }

@@ -135,7 +135,6 @@ impl Cluster {
     }
 
     /// The lines that tests have written, sorted.
-    #[must_use]
     pub fn results(&self) -> String {
         let text = fs::read_to_string(self.folder.join(RESULTS)).unwrap_or_default();
         let mut lines: Vec<&str> = text.lines().collect();

@@ -23,7 +23,6 @@ const STUFFING_KEYS_MAX: usize = 256;
 
 impl EtcdCluster {
     /// How many members there have ever been. The number of each is below this.
-    #[must_use]
     pub fn size(&self) -> usize {
         self.members.len()
     }

@@ -144,7 +144,6 @@ impl EtcdCluster {
     }
 
     /// The client URL of one member.
-    #[must_use]
     pub fn endpoint(&self, member: usize) -> String {
         format!("{}://{}", self.scheme(), self.members[member].client)
     }
@@ -156,7 +155,6 @@ impl EtcdCluster {
     }
 
     /// `<address>:<port>` of one member, for a proxy in front of it.
-    #[must_use]
     pub fn client_address(&self, member: usize) -> String {
         self.members[member].client.to_string()
     }
@@ -168,25 +166,21 @@ impl EtcdCluster {
     }
 
     /// The certificate of the authority that signed the server's, with TLS.
-    #[must_use]
     pub fn ca_file(&self) -> PathBuf {
         self.path("ca.crt")
     }
 
     /// A client certificate that the server accepts, with TLS.
-    #[must_use]
     pub fn client_cert_file(&self) -> PathBuf {
         self.path("client.crt")
     }
 
     /// The key of the client certificate.
-    #[must_use]
     pub fn client_key_file(&self) -> PathBuf {
         self.path("client.key")
     }
 
     /// The path of a test's own file, which is deleted with the cluster.
-    #[must_use]
     pub fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
@@ -270,7 +264,6 @@ impl EtcdCluster {
     }
 
     /// The last lines of what a member has logged since its last start.
-    #[must_use]
     pub fn log_tail(&self, member: usize) -> String {
         let log = fs::read(self.log_file(member)).unwrap_or_default();
         String::from_utf8_lossy(&log[log.len().saturating_sub(LOG_TAIL)..]).into_owned()

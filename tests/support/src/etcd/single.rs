@@ -18,7 +18,6 @@ impl EtcdServer {
         Ok(Self(EtcdCluster::start(EtcdOptions { members: 1, ..options }).await?))
     }
 
-    #[must_use]
     pub fn endpoint(&self) -> String {
         self.0.endpoint(0)
     }

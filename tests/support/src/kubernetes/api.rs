@@ -66,7 +66,6 @@ impl ApiAnswer {
     }
 
     /// The server's message about a request that it refused.
-    #[must_use]
     pub fn message(&self) -> &str {
         self.body["message"].as_str().unwrap_or_default()
     }

@@ -33,13 +33,11 @@ pub struct TokenMount {
 
 impl TokenMount {
     /// The folder with the three files.
-    #[must_use]
     pub fn folder(&self) -> PathBuf {
         self.directory.path().join("serviceaccount")
     }
 
     /// The file with the token.
-    #[must_use]
     pub fn token_file(&self) -> PathBuf {
         self.folder().join("token")
     }

@@ -150,24 +150,20 @@ impl ApiServer {
     }
 
     /// The address on which it listens.
-    #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    #[must_use]
     pub fn url(&self) -> String {
         format!("https://{}", self.address)
     }
 
     /// The certificate of the authority that signed the server's.
-    #[must_use]
     pub fn ca_file(&self) -> PathBuf {
         self.path("ca.crt")
     }
 
     /// Requests of a user who may do everything.
-    #[must_use]
     pub const fn admin(&self) -> &ApiClient {
         &self.admin
     }
@@ -178,7 +174,6 @@ impl ApiServer {
     }
 
     /// A kubeconfig for helm and kubectl, with a user who may do everything.
-    #[must_use]
     pub fn admin_kubeconfig(&self) -> PathBuf {
         self.path(ADMIN_KUBECONFIG)
     }
@@ -192,7 +187,6 @@ impl ApiServer {
     }
 
     /// The path of a test's own file, which is deleted with the server.
-    #[must_use]
     pub fn path(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
@@ -254,7 +248,6 @@ impl ApiServer {
     }
 
     /// The end of its log since its last start.
-    #[must_use]
     pub fn log_tail(&self) -> String {
         tail(&self.log_file())
     }

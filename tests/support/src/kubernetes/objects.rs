@@ -29,13 +29,11 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    #[must_use]
     pub fn api_version(&self) -> &str {
         self.object["apiVersion"].as_str().unwrap_or_default()
     }
 
     /// `Kind name`.
-    #[must_use]
     pub fn title(&self) -> String {
         let text = |value: &Value| value.as_str().unwrap_or("?").to_owned();
         format!("{} {}", text(&self.object["kind"]), text(&self.object["metadata"]["name"]))

@@ -33,13 +33,11 @@ impl Host {
         Self(Arc::new(HostInner { name: name.to_owned(), address, namespace, port, ip }))
     }
 
-    #[must_use]
     pub fn name(&self) -> &str {
         &self.0.name
     }
 
     /// Its address in the lab.
-    #[must_use]
     pub fn address(&self) -> Ipv4Addr {
         self.0.address
     }

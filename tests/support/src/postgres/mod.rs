@@ -118,19 +118,16 @@ impl Postgres {
     }
 
     /// The address on which it listens, also after a restart.
-    #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// The folder with its Unix socket. Its data is in `data` below it.
-    #[must_use]
     pub fn socket_folder(&self) -> &Path {
         self.folder.path()
     }
 
     /// The URL for [`USER`], without the password.
-    #[must_use]
     pub fn url(&self) -> String {
         url_of(&[self.address])
     }
@@ -178,7 +175,6 @@ impl Postgres {
     }
 
     /// Its log so far.
-    #[must_use]
     pub fn log(&self) -> String {
         self.folder.log()
     }

@@ -60,13 +60,11 @@ impl PgBouncer {
     }
 
     /// The address on which it listens.
-    #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// The URL for [`USER`], without the password.
-    #[must_use]
     pub fn url(&self) -> String {
         url_of(&[self.address])
     }

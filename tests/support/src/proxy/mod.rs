@@ -94,13 +94,11 @@ impl Proxy {
     }
 
     /// The address on which it listens.
-    #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// How many connections it has accepted, refused ones included.
-    #[must_use]
     pub fn accepted(&self) -> usize {
         self.accepted.load(Ordering::Relaxed)
     }

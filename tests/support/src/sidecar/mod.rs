@@ -128,29 +128,24 @@ impl Sidecar {
     }
 
     /// Each of its processes is started with these.
-    #[must_use]
     pub const fn options(&self) -> &SidecarOptions {
         &self.options
     }
 
-    #[must_use]
     pub fn identity(&self) -> &str {
         &self.options.identity
     }
 
     /// The address of its local API.
-    #[must_use]
     pub const fn http(&self) -> SocketAddr {
         self.http
     }
 
     /// The address of its telemetry.
-    #[must_use]
     pub const fn telemetry(&self) -> SocketAddr {
         self.telemetry
     }
 
-    #[must_use]
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }
@@ -299,7 +294,6 @@ impl Sidecar {
     }
 
     /// The end of its log.
-    #[must_use]
     pub fn log_tail(&self) -> String {
         let lines = self.log();
         lines[lines.len().saturating_sub(LOG_TAIL)..].join("\n")

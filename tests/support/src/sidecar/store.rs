@@ -112,7 +112,6 @@ impl LockStore {
     }
 
     /// The folder of a file lock.
-    #[must_use]
     pub fn lock_dir(&self) -> PathBuf {
         self.folder.path().join("locks")
     }
