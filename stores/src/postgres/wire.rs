@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
 
 /// `ReadyForQuery` outside a transaction. No other response has these bytes, because no text has a zero byte.
-const IDLE: [u8; 6] = *b"Z\0\0\0\x05I";
+const IDLE: &[u8] = b"Z\0\0\0\x05I";
 
 pub(super) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -26,12 +26,13 @@ pub(super) struct Wire {
     pub(super) port: Option<u16>,
     /// Gets a permit when the server reports that it is idle. The library hides that report, and returns an error before it.
     pub(super) idle: Arc<Semaphore>,
-    last_read: [u8; IDLE.len()],
+    /// The last eight bytes, as a number because every byte of a response passes through it.
+    last_read: u64,
 }
 
 impl Wire {
     pub(super) fn new(stream: impl ByteStream + 'static, binding: Option<Vec<u8>>, port: Option<u16>) -> Self {
-        Self { stream: Box::new(stream), binding, port, idle: Arc::new(Semaphore::new(0)), last_read: [0; _] }
+        Self { stream: Box::new(stream), binding, port, idle: Arc::new(Semaphore::new(0)), last_read: 0 }
     }
 }
 
@@ -58,13 +59,13 @@ impl AsyncRead for Wire {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = into.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, into))?;
-        for &byte in &into.filled()[before..] {
-            self.last_read.copy_within(1.., 0);
-            self.last_read[IDLE.len() - 1] = byte;
-            if self.last_read == IDLE && self.idle.available_permits() == 0 {
+        self.last_read = into.filled()[before..].iter().fold(self.last_read, |earlier, byte| {
+            let last = earlier << 8 | u64::from(*byte);
+            if last.to_be_bytes().ends_with(IDLE) && self.idle.available_permits() == 0 {
                 self.idle.add_permits(1);
             }
-        }
+            last
+        });
         Poll::Ready(Ok(()))
     }
 }
