@@ -47,6 +47,8 @@ struct Age {
 pub(super) struct Situation<'a> {
     pub(super) settings: &'a LockSettings,
     pub(super) has_watch: bool,
+    /// Each member of this process is claiming its membership.
+    pub(super) awaits_membership: bool,
     /// A member of this process stays below its quota even if all its claims succeed.
     pub(super) has_room: bool,
     /// A member of this process waits for another member to release a shard.
@@ -82,6 +84,10 @@ impl Schedule {
     ) -> Instant {
         let renewal = situation.settings.timings.keepalive_interval();
         let interval = if situation.has_watch { renewal } else { renewal.min(POLL_INTERVAL) };
+        if situation.awaits_membership {
+            // Only a read that is sent after the claim's response admits the member, and an earlier round would delay it.
+            return self.members.read_at.after(interval).max(self.pause_until);
+        }
         let earlier = [
             decisions.filter(|at| *at > self.members.read_at).min(),
             self.reported_at.map(|at| self.pace.allows(at)),
@@ -91,7 +97,7 @@ impl Schedule {
     }
 
     pub(super) fn shards_due(&self, situation: Situation<'_>) -> Instant {
-        let Situation { settings, has_watch, has_room, awaits_release, oldest_lag } = situation;
+        let Situation { settings, has_watch, has_room, awaits_release, oldest_lag, .. } = situation;
         let (renewal, poll) = (settings.timings.keepalive_interval(), settings.store.limits.poll_interval);
         let patience = self.patience(situation);
         let interval = if awaits_release && !has_watch {

@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use bellwether_core::locks::{Answer, Failure, LockEvent, Operation, Space};
+use bellwether_core::locks::{Answer, Failure, LockEvent, Operation, Space, WatchReport};
 use bellwether_core::model::StoreKind;
 
-use super::stage::{LEASE, Life, Route, SECOND, Stage, WITHOUT_EXPIRY, Watch, list, reads_shards};
+use super::stage::{LEASE, Life, Route, SECOND, Stage, WITHOUT_EXPIRY, Watch, group, list, reads_shards};
 
 const OF: u16 = 60;
 /// Each process reads all shards once after a change. The end of a session that has left is a change too.
@@ -182,5 +182,24 @@ fn slow_claims_cause_no_read_of_shards() {
             });
         }
         assert_eq!((stage[0].shards.len(), stage.count(reads_shards)), (4, 1), "{kind:?}");
+    }
+}
+
+#[test]
+fn while_a_new_member_claims_its_membership_it_reads_the_members_only_once_per_renewal() {
+    let reads_members = |it: &Operation| matches!(it, Operation::Read { name, .. } if name.space() == Space::Members);
+    let claims_membership =
+        |it: &Operation| matches!(it, Operation::Claim(slot, _) if slot.name.space() == Space::Members);
+    for kind in StoreKind::ALL {
+        let mut stage = three_members(kind, Watch::Works);
+        stage.join(3, list(OF, REST));
+        let reads_after = |time| {
+            stage.tell(3, LockEvent::Watch(WatchReport::Joined(group())));
+            stage.play_with(time, |_, _, call| Route::delayed_if(claims_membership(&call.operation)));
+            stage.calls.iter().filter(|(process, operation, _)| *process == 3 && reads_members(operation)).count()
+        };
+        let reads = [SECOND, SECOND, LEASE / 3].map(reads_after);
+        assert_eq!(reads, [1, 1, 2], "{kind:?}");
+        balance(&mut stage, 0..4);
     }
 }

@@ -9,7 +9,7 @@ use crate::locks::calls::{Answer, Claim, Failure, Operation, Subject};
 use crate::locks::ids::{SLOTS_MAX, SessionId, Slot};
 use crate::locks::messages::LockNotice;
 use crate::locks::names::Turn;
-use crate::locks::shards::member::Member;
+use crate::locks::shards::member::{Admission, Member};
 use crate::locks::shards::schedule::{Schedule, Situation};
 use crate::records::Stored;
 use crate::time::Instant;
@@ -84,9 +84,11 @@ impl Group {
     }
 
     pub(super) fn situation<'a>(&self, turn: &'a Turn<'_>) -> Situation<'a> {
+        let is_claiming = |member: &Member| matches!(member.admission, Admission::Claiming(_));
         Situation {
             settings: &turn.cx.settings,
             has_watch: turn.cx.watch.has_begun(),
+            awaits_membership: self.has_members() && self.members.values().all(is_claiming),
             has_room: self.members.values().any(Member::has_room),
             awaits_release: self.members.values().any(|member| !member.awaited.is_empty()),
             oldest_lag: self.doubts.oldest_lag(),
