@@ -200,7 +200,7 @@ impl Socket {
         }
     }
 
-    fn poll_send(&self, context: &mut Context<'_>, parts: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
+    fn poll_send(&mut self, context: &mut Context<'_>, parts: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         // Without the first flag, the kernel would append to an unsent packet until that has 64 KiB.
         let (fd, flags) = (self.stream.as_raw_fd(), MsgFlags::MSG_EOR | MsgFlags::MSG_NOSIGNAL);
         let flags =
@@ -211,6 +211,7 @@ impl Socket {
         };
         loop {
             ready!(self.stream.poll_write_ready(context))?;
+            self.buffer.before_write(&self.stream);
             match self.stream.try_io(Interest::WRITABLE, send_all) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 result => return Poll::Ready(result),
@@ -255,7 +256,6 @@ impl AsyncWrite for Socket {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         this.cut.check(context)?;
-        this.buffer.before_write(&this.stream);
         let sent = ready!(this.poll_send(context, parts));
         match &sent {
             Ok(_) => this.traffic.writes.update(|writes| writes + 1),
