@@ -1,6 +1,6 @@
 # The image of the sidecar: one static binary, the licences, nothing else. No shell, no libraries, no package manager.
 #
-#   docker buildx build --platform linux/amd64,linux/arm64 --tag bellwether:0.5.0 .
+#   docker buildx build --platform linux/amd64,linux/arm64 --tag bellwether:0.6.0 .
 #
 # `make image-archive` builds the image without an image builder. It takes the settings of the last stage from
 # packaging/image.json, and a test in tests/image fails if the two differ.
@@ -20,7 +20,8 @@ COPY scripts/static-build.sh scripts/
 RUN apt-get update \
     && scripts/static-build.sh packages "$TARGETARCH" | xargs apt-get install --yes --no-install-recommends \
     && rm -rf /var/lib/apt/lists/* \
-    && rustup target add "$(scripts/static-build.sh triple "$TARGETARCH")"
+    && rustup target add "$(scripts/static-build.sh triple "$TARGETARCH")" \
+    && cargo install --locked "$(scripts/static-build.sh auditable)"
 
 # The dependencies have their own layer, which depends only on the manifests. What cargo fetches and builds stays in the layers,
 # not in cache mounts, so that a layer from another machine's cache is complete.
@@ -64,7 +65,7 @@ ENTRYPOINT ["/bellwether"]
 CMD ["run"]
 
 # Last, because these values change with every build and must not invalidate the layers above.
-ARG VERSION=0.5.0
+ARG VERSION=0.6.0
 ARG REVISION=
 ARG CREATED=
 ARG SOURCE=

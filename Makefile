@@ -189,11 +189,11 @@ install: ## Build the program and install it into ~/.cargo/bin
 
 .PHONY: image-binary
 image-binary: ## Build the image's files in target/image, without an image builder
-	@$(WITH) protoc -- scripts/image-files.sh
+	@$(WITH) protoc auditable -- scripts/image-files.sh
 
 .PHONY: image-contents
 image-contents: ## List the image's files with their sizes; fails above 16 MB
-	@$(WITH) protoc -- scripts/image-contents.sh
+	@$(WITH) protoc auditable -- scripts/image-contents.sh
 
 .PHONY: image
 image: ## Build the image, bellwether:<version>, with Docker, or with IMAGE_BUILDER='podman build'
@@ -205,13 +205,13 @@ test-image: image ## Build the image with Docker, run it, and test its files
 
 .PHONY: image-archive
 image-archive: ## Write an image file without Docker, for docker load, podman load, kind load image-archive, ctr images import
-	@folder=$$($(WITH) protoc -- scripts/image-files.sh '$(ARCH)') && archive=$${folder%/*/*}/bellwether-$(VERSION)-$(ARCH).tar && \
+	@folder=$$($(WITH) protoc auditable -- scripts/image-files.sh '$(ARCH)') && archive=$${folder%/*/*}/bellwether-$(VERSION)-$(ARCH).tar && \
 	  $(WITH) crane -- env $(IMAGE_VALUES) SOURCE='$(SOURCE)' scripts/image-archive.sh '$(IMAGE)' '$(ARCH)' "$$folder" "$$archive" && \
 	  printf '%s\n' "$$archive"
 
 .PHONY: dist
 dist: ## Build and test all release files: archive, Debian package, wheel, client packages, image, charts, SBOM; prints their folder
-	@$(WITH) protoc helm packaging wheel npm node-tools -- scripts/dist.sh '$(ARCH)'
+	@$(WITH) protoc auditable helm packaging wheel npm node-tools -- scripts/dist.sh '$(ARCH)'
 
 .PHONY: publish
 publish: ## Push the image and the charts to REGISTRY=host/path, and collect the release's files in target/publish

@@ -6,8 +6,9 @@
 #   scripts/static-build.sh architecture ARCH   prints the architecture's name in images; also takes that of `uname -m`
 #   scripts/static-build.sh triple ARCH         prints Rust's name of the architecture
 #   scripts/static-build.sh packages ARCH       prints the Debian packages that the build needs besides Rust
+#   scripts/static-build.sh auditable           prints the crate and version of cargo-auditable, for `cargo install`
 #
-# ARCH as in BuildKit's TARGETARCH: amd64 or arm64. Needed: the Rust target, and protoc (PROTOC or on the PATH).
+# ARCH as in BuildKit's TARGETARCH: amd64 or arm64. Needed: the Rust target, cargo-auditable, and protoc (PROTOC or on the PATH).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -16,7 +17,7 @@ die() {
   say "scripts/static-build.sh: $*"
   exit 1
 }
-usage() { die "usage: scripts/static-build.sh binary|dependencies|architecture|triple|packages amd64|arm64"; }
+usage() { die "usage: scripts/static-build.sh binary|dependencies|architecture|triple|packages amd64|arm64, or auditable"; }
 
 # Rust's name for an architecture. The argument is the name that dpkg and BuildKit use.
 triple_of() {
@@ -85,9 +86,10 @@ settle() {
   fi
 }
 
+# cargo-auditable writes the list of crates into the binary, because a scanner finds no package database in the image.
 build() {
   settle "$1"
-  cargo build --release --locked --bin bellwether --target "$(triple_of "$1")" >&2
+  cargo auditable build --release --locked --bin bellwether --target "$(triple_of "$1")" >&2
 }
 
 # Writes an empty file for each source that the manifests name or cargo expects, so that the dependencies can be built
@@ -118,9 +120,9 @@ binary() {
   printf '%s\n' "${CARGO_TARGET_DIR:-target}/$(triple_of "$1")/release/bellwether"
 }
 
-[[ $# -eq 2 ]] || usage
-case $1 in
-  binary | dependencies | architecture | packages) "$1" "$2" ;;
-  triple) triple_of "$2" ;;
+case $#:${1:-} in
+  2:binary | 2:dependencies | 2:architecture | 2:packages) "$1" "$2" ;;
+  2:triple) triple_of "$2" ;;
+  1:auditable) echo cargo-auditable@0.7.8 ;;
   *) usage ;;
 esac

@@ -126,7 +126,7 @@ nodes() {
   fi
   # The bounds of `make soak` are those of the shipped program. A debug build can take 50 ms more for a handover.
   if [[ $part == soak && -z ${BELLWETHER_IMAGE:-} ]]; then
-    BELLWETHER_IMAGE=$(scripts/tools.sh with protoc -- scripts/image-files.sh)
+    BELLWETHER_IMAGE=$(scripts/tools.sh with protoc auditable -- scripts/image-files.sh)
     export BELLWETHER_IMAGE
   fi
   # The nodes' files are in the folder that this script removes, also when it is interrupted.

@@ -1,11 +1,13 @@
 //! What is in the image.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::dockerfile::{Dockerfile, image, repository};
@@ -43,6 +45,25 @@ fn the_licences_of_what_is_linked_in_are_there() -> Result<()> {
     for name in ["\nproptest ", "\nprost-build "] {
         ensure!(!licences.contains(name), "{name}");
     }
+    Ok(())
+}
+
+/// The licences name the crates that `cargo tree` has found, so they are an independent list.
+#[test]
+fn a_scanner_finds_each_linked_crate_with_its_version_in_the_program() -> Result<()> {
+    let output = Command::new("rust-audit-info").arg(image()?.join("bellwether")).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let list: Value = serde_json::from_slice(&output.stdout)?;
+    let packages = list["packages"].as_array().context("the list has no packages")?;
+    let is_listed =
+        |name: &str, version: &str| packages.iter().any(|it| it["name"] == name && it["version"] == version);
+    let licences = fs::read_to_string(image()?.join("licenses/THIRD-PARTY-LICENSES"))?;
+    let crates = licences.lines().filter_map(|line| line.trim_start().split_once(" (")?.0.split_once(' '));
+    let is_version = |text: &str| text.starts_with(|it: char| it.is_ascii_digit()) && text.matches('.').count() >= 2;
+    let (found, missing): (BTreeSet<_>, _) =
+        crates.filter(|(_, version)| is_version(version)).partition(|(name, version)| is_listed(name, version));
+    ensure!(found.len() > 100 && missing.is_empty(), "{} found, and missing: {missing:?}", found.len());
+    ensure!(is_listed("bellwether", env!("CARGO_PKG_VERSION")));
     Ok(())
 }
 
