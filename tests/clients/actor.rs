@@ -24,7 +24,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use support::Moment;
 
-use crate::jvm::java;
+use crate::jvm::java_of;
 use crate::program::{Output, Program, READ_INTERVAL};
 use crate::runner::{Runner, build_go};
 use crate::step::Kind;
@@ -66,7 +66,7 @@ pub struct Actor {
 }
 
 impl Actor {
-    /// `tree` has the packages and their actors: it is the repository, or the oldest release.
+    /// `tree` has the packages and their actors: it is the repository, or the folder of a release.
     pub fn start(
         runner: Runner,
         tree: &Path,
@@ -81,7 +81,7 @@ impl Actor {
             }
             Runner::Node => command.arg(actors.join("actor.mjs")),
             Runner::Java => {
-                command = java("Actor", None)?;
+                command = java_of(tree, "Actor", None)?;
                 &mut command
             }
             Runner::Go => {

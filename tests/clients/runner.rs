@@ -50,9 +50,10 @@ impl Runner {
         }
     }
 
-    /// The JVM library has no named locks, shards or Unix sockets, and is in no release. Go runs nothing at an exit.
+    /// The JVM library has no named locks, shards or Unix sockets, and the oldest release lacks it.
+    /// Go runs nothing at an exit.
     pub fn plays(self, kind: Kind, steps: &[Step]) -> bool {
-        let is_missing = |step: &Step| matches!(step, Step::UnixSocket(true) | Step::OldPackage | Step::LatestPackage);
+        let is_missing = |step: &Step| matches!(step, Step::UnixSocket(true) | Step::OldPackage);
         if self == Self::Go {
             return !steps.contains(&Step::ExitHooks);
         }

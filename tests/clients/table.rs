@@ -142,10 +142,11 @@ scenarios! {
         Leadership, Short: [NewPackage, Works(A), IgnoreSignal(A), Kill(A), Told(A), Works(RivalB), GoesOn(RivalB),
             WarnedOnce(A, SLOW), NotLogged(A, "--drain-timeout")];
     }
-    a_planned_stop_with_a_released_sidecar_or_package_waits_only_for_the_last_answer {
-        Leadership, Short: [LatestSidecar, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), GoesOn(A), IgnoreSignal(A), Terminate(A),
-            Told(A), Works(RivalB), WarnedOnce(A, LATE), WarnedOnce(A, "upgrade"), NotLogged(A, "shard")];
-        Leadership, Short: [LatestPackage, DRAIN_SLOWLY, Works(A), IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB)];
+    a_planned_stop_waits_for_the_work_with_a_sidecar_or_package_of_the_latest_release {
+        Leadership, Short: [LatestSidecar, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB), Terminate(A),
+            Told(A), OutlastsAnAnswer(RivalB), HeedSignal(A), Works(RivalB), NotLogged(A, "upgrade")];
+        Leadership, Short: [LatestPackage, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB), Terminate(A),
+            Told(A), OutlastsAnAnswer(RivalB), HeedSignal(A), Works(RivalB)];
     }
     sigterm_hands_the_work_over_and_the_sidecar_may_return {
         Leadership, Long: [Works(A), Waits(RivalB), Terminate(A), Told(A), Works(RivalB),
@@ -382,6 +383,9 @@ mod soak {
                     WarnedOnce(A, "retry_failed")];
                 Leadership, Long: [OldSidecar, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA),
                     WarnedOnce(A, "outcome")];
+                // In a planned stop, that sidecar waits only for its last answer.
+                Leadership, Short: [OldSidecar, STOP_SLOWLY, Works(A), GoesOn(A), IgnoreSignal(A), Terminate(A), Told(A),
+                    Works(RivalB), WarnedOnce(A, LATE), WarnedOnce(A, "upgrade"), NotLogged(A, "shard")];
                 // That sidecar does not wait for the job, so the package reports the end to the next one.
                 Once, Long: [OldSidecar, Works(A), Terminate(A), End(A), Restart(A), Returns(A), JobIs("ended", Some(0))];
                 // That sidecar cannot be told which shard is slow, so both wait.
@@ -391,6 +395,7 @@ mod soak {
             a_package_of_the_oldest_release_works_with_this_sidecar {
                 Leadership | Lock, Long: [OldPackage, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
                 Shards, Long: [OldPackage, Works(A), Terminate(A), Told(A), Works(RivalB)];
+                Leadership, Short: [OldPackage, DRAIN_SLOWLY, Works(A), IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB)];
                 Once, Long: [OldPackage, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
                 Shards, Short: [OldPackage, TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB), Told(A), IsValid(A),
                     WarnedOnce(A, LATE)];

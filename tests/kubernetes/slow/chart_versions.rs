@@ -46,8 +46,8 @@ fn only_the_newer_templates_render(helm: &Helm, older: &Path, newer: &Path, vers
 
 #[test]
 fn beside_a_released_chart_this_one_gets_its_own_sidecar_or_names_the_cause() -> Result<()> {
-    // The first release has no deputy. The second has the same version number as later commits.
-    for (major, commit) in [(3, "40be6a8"), (4, "055d90e")] {
+    // 0.3.0 has no deputy, the templates of 0.4.0 do not check the version, and those of 0.5.0 do.
+    for (major, commit) in [(3, "40be6a8"), (4, "055d90e"), (4, "4625874")] {
         let (helm, folder) = (Helm::new(major, ApiServer::shared()?)?, TempDir::new()?);
         if helm.shell(&format!("git cat-file -e {commit}")).is_err() {
             return skip(released::MISSING);

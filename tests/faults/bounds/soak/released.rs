@@ -30,8 +30,6 @@ const COUNTED_FOR: Duration = Duration::from_secs(60);
 const SETTLED: Duration = Duration::from_secs(15);
 /// A request that each sidecar repeats can fall just inside of the counted time, or just outside.
 const EDGE: f64 = 1.05;
-/// To tell a release from an expiry in a queue, three sidecars read the leader's lease every 10 s. 0.4.0 does not.
-const LEASE_READS_IN_A_QUEUE: f64 = 18.0;
 const GROUP: Group =
     Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_secs(2), stop_within: None };
 
@@ -133,7 +131,7 @@ fn busy_sidecars(etcd: &EtcdCluster, program: &Path, lock: &str) -> Result<(Vec<
 }
 
 /// Each version has an etcd of its own. Both are counted in the same time.
-async fn requests_at_rest(lock: &str, added: f64) -> Result<()> {
+async fn requests_at_rest(lock: &str) -> Result<()> {
     let Some(released) = released::program() else { return skip(released::MISSING) };
     let (mut etcds, [old, new]) = ([one_member().await?, one_member().await?], programs(released));
     let _running = [busy_sidecars(&etcds[0], &old, lock)?, busy_sidecars(&etcds[1], &new, lock)?];
@@ -158,17 +156,17 @@ async fn requests_at_rest(lock: &str, added: f64) -> Result<()> {
             );
             totals.push(f64::from(total));
         }
-        ensure!(totals[0] > 0.0 && totals[1] <= (totals[0] + added) * EDGE, "{when}: {totals:?}");
+        ensure!(totals[0] > 0.0 && totals[1] <= totals[0] * EDGE, "{when}: {totals:?}");
     }
     Ok(())
 }
 
 #[tokio::test]
 async fn at_rest_etcd_gets_no_more_requests_than_from_the_latest_release() -> Result<()> {
-    requests_at_rest("etcd", 0.0).await
+    requests_at_rest("etcd").await
 }
 
 #[tokio::test]
-async fn at_rest_a_queue_adds_only_reads_of_the_lease_to_the_latest_release() -> Result<()> {
-    requests_at_rest("queue", LEASE_READS_IN_A_QUEUE).await
+async fn at_rest_a_queue_gets_no_more_requests_than_from_the_latest_release() -> Result<()> {
+    requests_at_rest("queue").await
 }
