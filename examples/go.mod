@@ -2,6 +2,6 @@ module bellwether.dev/examples
 
 go 1.22
 
-require bellwether.dev/clients/go v0.5.0
+require bellwether.dev/clients/go v0.6.0
 
 replace bellwether.dev/clients/go => ../clients/go

@@ -16,7 +16,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/component: replica
 spec:
   maxUnavailable: 1
@@ -36,7 +36,7 @@ metadata:
     bellwether.dev/election: demo-bellwether
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -46,7 +46,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 rules:
   # For the sidecar's own pod, whose status also shows whether the application runs, and for the election's pods with the leader's label.
   # There are no rights to update, create or delete, and none for sub-resources: `pods` does not include pods/exec,
@@ -65,7 +65,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -89,7 +89,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -108,7 +108,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/component: replica
 spec:
   replicas: 3
@@ -168,7 +168,7 @@ spec:
       initContainers:
         # The last one: it starts after the application's init containers have ended, and the application starts when it listens.
         - name: "bellwether"
-          image: "bellwether:0.5.0"
+          image: "bellwether:0.6.0"
           imagePullPolicy: IfNotPresent
           # Makes it a native sidecar, which keeps running next to the containers.
           restartPolicy: Always

@@ -16,7 +16,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/component: replica
 spec:
   maxUnavailable: 1
@@ -37,7 +37,7 @@ metadata:
     bellwether.dev/lease: lease-bellwether
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -47,7 +47,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 rules:
   # Only the Lease that is the lock. RBAC cannot limit `create` to a name: the admission policy does that.
   - apiGroups: [coordination.k8s.io]
@@ -74,7 +74,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -98,7 +98,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -117,7 +117,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/component: replica
 spec:
   replicas: 3
@@ -177,7 +177,7 @@ spec:
       initContainers:
         # The last one: it starts after the application's init containers have ended, and the application starts when it listens.
         - name: "bellwether"
-          image: "bellwether:0.5.0"
+          image: "bellwether:0.6.0"
           imagePullPolicy: IfNotPresent
           # Makes it a native sidecar, which keeps running next to the containers.
           restartPolicy: Always

@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: example
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/component: etcd-trial
   annotations:
     bellwether.dev/trial: "One etcd member, only for trying things out: no replication, no TLS, no password. For any other use set etcd.endpoints."
@@ -29,7 +29,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: example
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.5.0
+    app.kubernetes.io/version: 0.6.0
     app.kubernetes.io/component: etcd-trial
   annotations:
     bellwether.dev/trial: "One etcd member, only for trying things out: no replication, no TLS, no password. For any other use set etcd.endpoints."
