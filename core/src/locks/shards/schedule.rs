@@ -47,14 +47,22 @@ struct Age {
 pub(super) struct Situation<'a> {
     pub(super) settings: &'a LockSettings,
     pub(super) has_watch: bool,
-    /// Each member of this process is claiming its membership.
-    pub(super) awaits_membership: bool,
     /// A member of this process stays below its quota even if all its claims succeed.
     pub(super) has_room: bool,
     /// A member of this process waits for another member to release a shard.
     pub(super) awaits_release: bool,
     /// Since when another process has not claimed the free shards of its share.
     pub(super) oldest_lag: Option<Instant>,
+}
+
+/// Which reads the members of this process can use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Need {
+    /// They are claiming their memberships. Only a read after the response admits them, and an earlier one would delay it.
+    RegularOnly,
+    /// They are not admitted yet, and a read of the shards would only delay that.
+    Members,
+    MembersAndShards,
 }
 
 impl Schedule {
@@ -80,24 +88,23 @@ impl Schedule {
         &self,
         situation: Situation<'_>,
         decisions: impl Iterator<Item = Instant>,
-        needs_shards: bool,
+        need: Need,
     ) -> Instant {
         let renewal = situation.settings.timings.keepalive_interval();
         let interval = if situation.has_watch { renewal } else { renewal.min(POLL_INTERVAL) };
-        if situation.awaits_membership {
-            // Only a read that is sent after the claim's response admits the member, and an earlier round would delay it.
+        if need == Need::RegularOnly {
             return self.members.read_at.after(interval).max(self.pause_until);
         }
         let earlier = [
             decisions.filter(|at| *at > self.members.read_at).min(),
             self.reported_at.map(|at| self.pace.allows(at)),
-            needs_shards.then(|| self.pace.allows(self.shards_due(situation))),
+            (need == Need::MembersAndShards).then(|| self.pace.allows(self.shards_due(situation))),
         ];
         earlier.into_iter().flatten().fold(self.members.due(interval), Instant::min).max(self.pause_until)
     }
 
     pub(super) fn shards_due(&self, situation: Situation<'_>) -> Instant {
-        let Situation { settings, has_watch, has_room, awaits_release, oldest_lag, .. } = situation;
+        let Situation { settings, has_watch, has_room, awaits_release, oldest_lag } = situation;
         let (renewal, poll) = (settings.timings.keepalive_interval(), settings.store.limits.poll_interval);
         let patience = self.patience(situation);
         let interval = if awaits_release && !has_watch {

@@ -10,7 +10,7 @@ use crate::locks::ids::{SLOTS_MAX, SessionId, Slot};
 use crate::locks::messages::LockNotice;
 use crate::locks::names::Turn;
 use crate::locks::shards::member::{Admission, Member};
-use crate::locks::shards::schedule::{Schedule, Situation};
+use crate::locks::shards::schedule::{Need, Schedule, Situation};
 use crate::records::Stored;
 use crate::time::Instant;
 
@@ -84,11 +84,9 @@ impl Group {
     }
 
     pub(super) fn situation<'a>(&self, turn: &'a Turn<'_>) -> Situation<'a> {
-        let is_claiming = |member: &Member| matches!(member.admission, Admission::Claiming(_));
         Situation {
             settings: &turn.cx.settings,
             has_watch: turn.cx.watch.has_begun(),
-            awaits_membership: self.has_members() && self.members.values().all(is_claiming),
             has_room: self.members.values().any(Member::has_room),
             awaits_release: self.members.values().any(|member| !member.awaited.is_empty()),
             oldest_lag: self.doubts.oldest_lag(),
@@ -100,9 +98,13 @@ impl Group {
         self.round.shards.is_some() || self.schedule.shards_due(self.situation(turn)) <= turn.now.boot
     }
 
-    /// Until a member is admitted, a read of the shards would only delay it.
-    fn is_joining(&self) -> bool {
-        self.has_members() && self.members.values().all(|member| member.admission.is_joining())
+    fn need(&self) -> Need {
+        let of_member = |member: &Member| match member.admission {
+            Admission::Claiming(_) => Need::RegularOnly,
+            Admission::New | Admission::Written(_) | Admission::Checking(_) => Need::Members,
+            Admission::Delayed(_) | Admission::Admitted(_) => Need::MembersAndShards,
+        };
+        self.members.values().map(of_member).max().unwrap_or(Need::MembersAndShards)
     }
 
     /// Sends the next read if it is due. Otherwise returns when it will be.
@@ -113,7 +115,7 @@ impl Group {
         let operation = match (self.round.step, &self.round.shards) {
             (Step::Members, _) => {
                 let decisions = self.members.values().filter_map(Member::end_of_delay).chain(self.doubts.next_end());
-                let due = self.schedule.members_due(self.situation(turn), decisions, !self.is_joining());
+                let due = self.schedule.members_due(self.situation(turn), decisions, self.need());
                 if turn.now.boot < due {
                     return Some(due);
                 }
@@ -172,7 +174,7 @@ impl Group {
     /// Ends the round if the shards are not due.
     fn continue_with_shards(&mut self, turn: &Turn<'_>) {
         if self.round.shards.is_none() {
-            if self.is_joining() || !self.awaits_table(turn) {
+            if self.need() < Need::MembersAndShards || !self.awaits_table(turn) {
                 return self.schedule.on_success();
             }
             let (began, claims, released) = (turn.now.boot, BTreeMap::new(), BTreeSet::new());

@@ -27,10 +27,6 @@ pub struct Membership {
 }
 
 impl Admission {
-    pub const fn is_joining(self) -> bool {
-        !matches!(self, Self::Delayed(_) | Self::Admitted(_))
-    }
-
     /// The slot that it has or claims.
     pub const fn index(self) -> Option<u16> {
         match self {
