@@ -87,6 +87,7 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         | Freeze(_) => Grant,
         NewSidecar
         | NewPackage
+        | Unreleased
         | Leads(_)
         | SidecarExits(_)
         | Restart(_)

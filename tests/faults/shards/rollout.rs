@@ -19,7 +19,7 @@ use crate::fixture::BINARY;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const NAMES: [&str; 3] = ["a", "b", "c"];
-/// Three members leave a remainder, which the two versions give to different members.
+/// Three members leave a remainder, which both versions must give to the same members.
 const SHARDS: usize = 20;
 /// Longer than the time after which a free shard goes to another member, and than the pause between two calls of the work.
 const REST: Duration = Duration::from_secs(2);

@@ -45,7 +45,7 @@ fn only_the_newer_templates_render(helm: &Helm, older: &Path, newer: &Path, vers
 }
 
 #[test]
-fn beside_a_released_chart_this_one_gets_its_own_sidecar_or_names_the_cause() -> Result<()> {
+fn this_chart_takes_the_values_of_a_released_one_and_beside_it_gets_its_own_sidecar_or_names_the_cause() -> Result<()> {
     // 0.3.0 has no deputy, the templates of 0.4.0 do not check the version, and those of 0.5.0 do.
     for (major, commit) in [(3, "40be6a8"), (4, "055d90e"), (4, "4625874")] {
         let (helm, folder) = (Helm::new(major, ApiServer::shared()?)?, TempDir::new()?);
@@ -54,6 +54,12 @@ fn beside_a_released_chart_this_one_gets_its_own_sidecar_or_names_the_cause() ->
         }
         helm.shell(&format!("git archive {commit}:charts | tar -x -C '{}'", folder.path().display()))?;
         only_the_newer_templates_render(&helm, folder.path(), &chart().join(".."), env!("CARGO_PKG_VERSION"))?;
+        // `helm upgrade --reuse-values` gives today's templates the defaults of the installed chart.
+        let reused = folder.path().join("reused").display().to_string();
+        helm.shell(&format!(
+            "cp -RL charts/bellwether '{reused}' && git show {commit}:charts/bellwether/values.yaml >'{reused}/values.yaml'"
+        ))?;
+        helm.run("shop", &["template", "demo", &reused, "--kube-version=1.33"]).context(commit)?;
     }
     Ok(())
 }
