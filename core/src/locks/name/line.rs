@@ -40,11 +40,13 @@ pub(super) struct Line {
     ahead: Vec<Record>,
     /// Without such a read the line counts as empty, and the store checks that.
     is_read: bool,
+    /// When that read was sent, if it has left all records in `ahead`. Any other record has joined since.
+    listed_all_at: Option<Instant>,
     must_read: bool,
     /// How many releases were reported since that read. Each record ahead takes at least one.
     releases: usize,
     stall: Option<Stall>,
-    /// The last of those ahead that was seen to take its turn or to join, and when.
+    /// The last of those ahead that was seen to take its turn or to join, and a time at which it still lived.
     moved: Option<(Instant, Identity)>,
     /// When the process last gave up on some of those ahead.
     passed_at: Option<Instant>,
@@ -109,6 +111,7 @@ impl Line {
             own: None,
             ahead: Vec::new(),
             is_read: false,
+            listed_all_at: None,
             must_read: false,
             releases: 0,
             stall: None,
@@ -279,9 +282,10 @@ impl Line {
         }
         let stayed = self.ahead.iter().zip(&ahead).take_while(|(before, after)| before == after).count();
         // A record that has gone proves nothing, because its session may have expired.
-        if let Some(last) = ahead.last().filter(|last| self.has_others() && !self.ahead.contains(last)) {
-            self.moved = Some((now, last.identity.clone()));
-        }
+        let newcomer = ahead.last().filter(|last| self.has_others() && !self.ahead.contains(last));
+        let joined = self.listed_all_at.zip(newcomer).map(|(at, last)| (at, last.identity.clone()));
+        self.moved = self.moved.take().into_iter().chain(joined).max_by_key(|(at, _)| *at);
+        self.listed_all_at = (!has_own).then_some(sent);
         self.own.take_if(|_| !has_own);
         (self.ahead, self.is_read, self.must_read, self.releases) = (ahead, true, false, 0);
         self.stall = self.stall.filter(|_| stayed > 0).map(|it| Stall { records: it.records.min(stayed), ..it });
