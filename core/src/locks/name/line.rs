@@ -40,7 +40,7 @@ pub(super) struct Line {
     ahead: Vec<Record>,
     /// Without such a read the line counts as empty, and the store checks that.
     is_read: bool,
-    /// When that read was sent, if it has left all records in `ahead`. Any other record has joined since.
+    /// When that read was sent, if it found no own place and so listed the whole line.
     listed_all_at: Option<Instant>,
     must_read: bool,
     /// How many releases were reported since that read. Each record ahead takes at least one.
@@ -281,7 +281,8 @@ impl Line {
             }
         }
         let stayed = self.ahead.iter().zip(&ahead).take_while(|(before, after)| before == after).count();
-        // A record that has gone proves nothing, because its session may have expired.
+        // A record that has gone proves nothing, because its session may have expired. A new record proves only that
+        // its process lived after the last read of the whole line.
         let newcomer = ahead.last().filter(|last| self.has_others() && !self.ahead.contains(last));
         let joined = self.listed_all_at.zip(newcomer).map(|(at, last)| (at, last.identity.clone()));
         self.moved = self.moved.take().into_iter().chain(joined).max_by_key(|(at, _)| *at);

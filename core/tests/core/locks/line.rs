@@ -227,13 +227,15 @@ fn far_from_the_store_a_request_without_a_wait_is_told_to_ask_again_until_the_de
 fn a_process_that_has_lost_its_place_does_not_take_a_dead_waiter_behind_it_for_a_new_one() {
     for kind in StoreKind::ALL {
         let (mut stage, _) = lined_up(kind, 3);
-        [1, 3].into_iter().for_each(|process| stage.kill(process));
+        stage.kill(1);
+        stage.kill(3);
         let place = stage.store.claims().iter().find(|(_, claim)| claim.content.by.identity == Identity::new("p2"));
         let place = place.expect("it is in line").0.clone();
         stage.store.delete_claim(&place);
         stage.ask(0, "n", RequestKind::Release);
         let ticket = stage.send_as(2, "other", "n", take_within(Duration::ZERO));
-        assert_ne!(stage.wait_for(ticket), Reply::Held(Identity::new("p3")), "{kind:?}");
+        // The earlier request of p2 is the only one in line that lives, so it gets the lock.
+        assert_eq!(stage.wait_for(ticket), Reply::Held(Identity::new("p2")), "{kind:?}");
     }
 }
 
