@@ -86,7 +86,10 @@ mod soak {
         let elections = amount::number("BELLWETHER_ELECTIONS")?.unwrap_or(300);
         let (_, files_max) = getrlimit(Resource::RLIMIT_NOFILE)?;
         setrlimit(Resource::RLIMIT_NOFILE, files_max, files_max)?;
-        let (mut etcd, program) = Program::with_users(with_costly_logins()).await?;
+        // With its default logger, etcd 3.4.23 crashes when a read times out, which happens under this load.
+        let mut options = with_costly_logins();
+        options.arguments.push("--logger=zap".into());
+        let (mut etcd, program) = Program::with_users(options).await?;
         let start = |number| {
             let election = format!("election-{}", number / 3);
             Sidecar::start_in_line(&SidecarOptions { election, ..program.sidecar(&format!("replica-{number}")) })
