@@ -70,7 +70,9 @@ mod soak {
     use crate::harness::{metrics, sum};
     use crate::program::{logins, with_costly_logins};
 
-    /// Two cores need most of a minute for the passwords alone.
+    /// While etcd is down, about 150 sidecars of a debug build fill one core. Many more would leave etcd no processor time.
+    const ELECTIONS: u64 = 70;
+    /// With 300 elections, two cores need most of a minute for the passwords alone.
     const RECOVERY_LIMIT: Duration = Duration::from_secs(600);
     /// A leader may still rely on a renewal from before the restart, so all must lead for a whole lease.
     const STABLE_TIME: Duration = Duration::from_secs(15);
@@ -82,8 +84,8 @@ mod soak {
 
     /// `BELLWETHER_ELECTIONS` sets another size.
     #[tokio::test]
-    async fn hundreds_of_elections_lead_again_after_a_restart() -> Result<()> {
-        let elections = amount::number("BELLWETHER_ELECTIONS")?.unwrap_or(300);
+    async fn hundreds_of_sidecars_lead_again_after_a_restart() -> Result<()> {
+        let elections = amount::number("BELLWETHER_ELECTIONS")?.unwrap_or(ELECTIONS);
         let (_, files_max) = getrlimit(Resource::RLIMIT_NOFILE)?;
         setrlimit(Resource::RLIMIT_NOFILE, files_max, files_max)?;
         // With its default logger, etcd 3.4.23 crashes when a read times out, which happens under this load.
