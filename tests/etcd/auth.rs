@@ -217,3 +217,33 @@ async fn when_the_status_is_refused_version_and_alarms_come_from_pages() -> Resu
     }
     Ok(())
 }
+
+mod slow {
+    use super::*;
+    use crate::program::logins;
+
+    /// Each further login would make a busy etcd slower, and so cause the next timeouts.
+    #[tokio::test]
+    async fn timeouts_on_a_new_connection_do_not_repeat_a_slow_login() -> Result<()> {
+        let server = server().await?;
+        let proxy = Proxy::start(server.client_address(0).parse()?)?;
+        let endpoints = vec![format!("http://{}", proxy.address())];
+        let mut adapter = Adapter::new(&EtcdConfig { endpoints, ..config(&server, PASSWORD) }, ME)?;
+        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_secs(3)));
+        adapter.lock().await?;
+        let before = logins(&server).await?;
+
+        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1500)));
+        proxy.cut();
+        let mut timeouts = 0;
+        for _ in 0..5 {
+            let result = adapter.try_call_at(0, Duration::from_millis(250), Call::Confirm).await?;
+            timeouts += u32::from(result.is_err_and(|error| error.kind == CallErrorKind::Timeout));
+        }
+        ensure!(timeouts > 0, "no call has timed out");
+        proxy.heal();
+        adapter.lock().await?;
+        assert_eq!(logins(&server).await?, before);
+        Ok(())
+    }
+}

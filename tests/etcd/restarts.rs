@@ -88,7 +88,7 @@ mod soak {
         let elections = amount::number("BELLWETHER_ELECTIONS")?.unwrap_or(ELECTIONS);
         let (_, files_max) = getrlimit(Resource::RLIMIT_NOFILE)?;
         setrlimit(Resource::RLIMIT_NOFILE, files_max, files_max)?;
-        // With its default logger, etcd 3.4.23 crashes when a read times out, which happens under this load.
+        // With its default logger, etcd 3.4.23 crashes when a read times out, which can happen under this load.
         let mut options = with_costly_logins();
         options.arguments.push("--logger=zap".into());
         let (mut etcd, program) = Program::with_users(options).await?;

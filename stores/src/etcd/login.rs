@@ -16,10 +16,16 @@ use super::channel::Channel;
 use super::connection::{Connection, wait_for_some};
 use super::credentials::current_password;
 use super::error::{call_error, from_client_error, is_auth_disabled, no_response};
+use crate::clock;
 use crate::election::etcd::{CallError, CallErrorKind};
+use crate::time::Instant;
 
 /// In this time, etcd checks three thousand passwords on one core.
 pub(super) const LOGIN_LIMIT: Duration = Duration::from_secs(300);
+
+/// Only a refusal replaces a token that is younger than this many times the duration of its login. An etcd that is busy
+/// with logins lets requests time out too, and more logins would keep it busy.
+const KEEP_FACTOR: u32 = 10;
 
 /// `None` if authentication is switched off on the server.
 type Token = Option<HeaderValue>;
@@ -30,9 +36,15 @@ pub(super) struct Login {
 }
 
 pub(super) struct LoginAttempt {
-    result: watch::Sender<Option<Result<Token, CallError>>>,
+    result: watch::Sender<Option<Outcome>>,
     made_on: Weak<Connection>,
     _task: JoinSet<()>,
+}
+
+#[derive(Clone)]
+struct Outcome {
+    token: Result<Token, CallError>,
+    keep_until: Instant,
 }
 
 impl Login {
@@ -48,7 +60,7 @@ impl Login {
         attempt_timeout: Duration,
     ) -> Arc<LoginAttempt> {
         let mut latest = self.latest();
-        latest.take_if(|attempt| matches!(*attempt.result.borrow(), Some(Err(_))));
+        latest.take_if(|attempt| matches!(*attempt.result.borrow(), Some(Outcome { token: Err(_), .. })));
         Arc::clone(latest.get_or_insert_with(|| {
             let (result, mut task) = (watch::Sender::default(), JoinSet::new());
             let made_on = Arc::downgrade(connection);
@@ -60,9 +72,13 @@ impl Login {
                     attempt_timeout,
                     Box::pin(authenticate(&channel, &connection, auth)),
                 );
+                let began = clock::now().boot;
                 let token = tokio::time::timeout(LOGIN_LIMIT, login).await;
+                let token = token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)));
                 connection.set_logging_in(false);
-                publisher.send_replace(Some(token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)))));
+                let now = clock::now().boot;
+                let keep_until = now.after(now.since(began).saturating_mul(KEEP_FACTOR).min(LOGIN_LIMIT));
+                publisher.send_replace(Some(Outcome { token, keep_until }));
             });
             Arc::new(LoginAttempt { result, made_on, _task: task })
         }))
@@ -80,7 +96,7 @@ impl Login {
     /// A request has timed out although etcd responds. If the token is from a connection that has ended, etcd may have
     /// been wiped or restored since, and holds back each request with that token.
     pub(super) fn on_held_back(&self) {
-        self.latest().take_if(|latest| latest.made_on.upgrade().is_none_or(|connection| connection.is_closed()));
+        self.latest().take_if(|latest| latest.may_be_held_back(clock::now().boot));
     }
 
     pub(super) fn forget(&self) {
@@ -94,7 +110,12 @@ impl Login {
 
 impl LoginAttempt {
     pub(super) async fn token(&self) -> Result<Token, CallError> {
-        wait_for_some(&self.result).await
+        wait_for_some(&self.result).await.token
+    }
+
+    fn may_be_held_back(&self, now: Instant) -> bool {
+        self.made_on.upgrade().is_none_or(|connection| connection.is_closed())
+            && self.result.borrow().as_ref().is_none_or(|outcome| now >= outcome.keep_until)
     }
 }
 
