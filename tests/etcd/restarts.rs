@@ -101,12 +101,14 @@ mod soak {
 
         restart_gracefully(&mut etcd)?;
         let began = Moment::now();
-        let (mut lead_since, mut sample, mut peak) = (None, (began, 0), 0);
-        while lead_since.is_none_or(|since| Moment::now().since(since) < STABLE_TIME) {
+        let (mut lead_since, mut checked, mut sample, mut peak) = (None, began, (began, 0), 0);
+        while lead_since.is_none_or(|since| checked.since(since) < STABLE_TIME) {
             ensure!(Moment::now().since(began) < RECOVERY_LIMIT, "no recovery after {:?} logins", logins(&etcd).await);
-            lead_since = all_lead(&sidecars).then(|| lead_since.unwrap_or_else(Moment::now));
+            checked = Moment::now();
+            lead_since = all_lead(&sidecars).then(|| lead_since.unwrap_or(checked));
             tokio::time::sleep(Duration::from_secs(1)).await;
-            let Ok(page) = metrics(&etcd).await else { continue };
+            // A long wait for a busy etcd could hide the whole time without leaders.
+            let Ok(Ok(page)) = tokio::time::timeout(Duration::from_secs(2), metrics(&etcd)).await else { continue };
             let (now, requests) = (Moment::now(), sum(&page, "grpc_server_msg_received_total", "")?);
             peak = peak.max(u128::from(requests.saturating_sub(sample.1)) * 1000 / now.since(sample.0).as_millis());
             sample = (now, requests);
