@@ -222,28 +222,55 @@ mod slow {
     use super::*;
     use crate::program::logins;
 
+    /// An adapter whose login has taken three seconds, and the proxy through which it reaches etcd.
+    async fn after_a_slow_login(server: &EtcdServer) -> Result<(Adapter, Proxy)> {
+        let proxy = Proxy::start(server.client_address(0).parse()?)?;
+        let endpoints = vec![format!("http://{}", proxy.address())];
+        let mut adapter = Adapter::new(&EtcdConfig { endpoints, ..config(server, PASSWORD) }, ME)?;
+        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_secs(3)));
+        adapter.lock().await?;
+        Ok((adapter, proxy))
+    }
+
+    /// Makes calls that each give up after a second, and counts those that time out.
+    async fn timeouts_in(calls: u32, adapter: &mut Adapter) -> Result<u32> {
+        let mut timeouts = 0;
+        for _ in 0..calls {
+            let result = adapter.try_call_at(0, Duration::from_millis(250), Call::Confirm).await?;
+            timeouts += u32::from(result.is_err_and(|error| error.kind == CallErrorKind::Timeout));
+        }
+        Ok(timeouts)
+    }
+
     /// Each further login would make a busy etcd slower, and so cause the next timeouts.
     #[tokio::test]
     async fn timeouts_on_a_new_connection_do_not_repeat_a_slow_login() -> Result<()> {
         let server = server().await?;
-        let proxy = Proxy::start(server.client_address(0).parse()?)?;
-        let endpoints = vec![format!("http://{}", proxy.address())];
-        let mut adapter = Adapter::new(&EtcdConfig { endpoints, ..config(&server, PASSWORD) }, ME)?;
-        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_secs(3)));
-        adapter.lock().await?;
+        let (mut adapter, proxy) = after_a_slow_login(&server).await?;
         let before = logins(&server).await?;
-
         proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1500)));
         proxy.cut();
-        let mut timeouts = 0;
-        for _ in 0..5 {
-            let result = adapter.try_call_at(0, Duration::from_millis(250), Call::Confirm).await?;
-            timeouts += u32::from(result.is_err_and(|error| error.kind == CallErrorKind::Timeout));
-        }
-        ensure!(timeouts > 0, "no call has timed out");
+        ensure!(timeouts_in(5, &mut adapter).await? >= 3, "too few calls have timed out");
         proxy.heal();
         adapter.lock().await?;
         assert_eq!(logins(&server).await?, before);
+        Ok(())
+    }
+
+    /// Until the new login, the process cannot notice that etcd was wiped.
+    #[tokio::test]
+    async fn a_wiped_etcd_gets_a_new_login_soon_after_a_slow_login() -> Result<()> {
+        let (server, wiped) = (server().await?, server().await?);
+        let mut client = server.any_client().await?;
+        for _ in 0..200 {
+            client.put("key", "", None).await?;
+        }
+        let (mut adapter, proxy) = after_a_slow_login(&server).await?;
+        let before = logins(&wiped).await?;
+        proxy.heal();
+        proxy.retarget(wiped.client_address(0).parse()?);
+        ensure!(timeouts_in(10, &mut adapter).await? > 0, "etcd has not held the token back");
+        ensure!(logins(&wiped).await? > before, "no new login");
         Ok(())
     }
 }

@@ -109,7 +109,7 @@ impl Endpoint {
                 .is_err_and(|error| error.kind == CallErrorKind::Timeout && *error != connection_replaced())
             && self.channel.in_use().is_some_and(|connection| !is_out_of_order(&connection, attempt_timeout))
         {
-            login.on_held_back();
+            login.on_held_back(self.response_time());
         }
         result
     }

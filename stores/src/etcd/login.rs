@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use bellwether_core::response_time::ResponseTime;
 use hyper::header::HeaderValue;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -23,8 +24,11 @@ use crate::time::Instant;
 /// In this time, etcd checks three thousand passwords on one core.
 pub(super) const LOGIN_LIMIT: Duration = Duration::from_secs(300);
 
-/// Only a refusal replaces a token that is younger than this many times the duration of its login. An etcd that is busy
-/// with logins lets requests time out too, and more logins would keep it busy.
+/// An etcd that responds within this time is not busy with logins, because a single one takes as long.
+const PROMPT_RESPONSE: Duration = Duration::from_millis(100);
+
+/// While etcd is slow, a token is kept for this many times as long as its login took, and for `LOGIN_LIMIT` at most.
+/// Logins then take only a small part of the time, and a wiped etcd behind a slow network is still found.
 const KEEP_FACTOR: u32 = 10;
 
 /// `None` if authentication is switched off on the server.
@@ -95,8 +99,12 @@ impl Login {
 
     /// A request has timed out although etcd responds. If the token is from a connection that has ended, etcd may have
     /// been wiped or restored since, and holds back each request with that token.
-    pub(super) fn on_held_back(&self) {
-        self.latest().take_if(|latest| latest.may_be_held_back(clock::now().boot));
+    ///
+    /// An etcd that is busy with logins lets requests time out too, and more logins would keep it busy. So a recent token
+    /// is given up only if etcd responds promptly to other requests, such as the health check, which has no token.
+    pub(super) fn on_held_back(&self, response_time: ResponseTime) {
+        let is_prompt = response_time.is_known_below(PROMPT_RESPONSE);
+        self.latest().take_if(|latest| latest.has_lost_connection() && (is_prompt || !latest.is_recent()));
     }
 
     pub(super) fn forget(&self) {
@@ -113,9 +121,12 @@ impl LoginAttempt {
         wait_for_some(&self.result).await.token
     }
 
-    fn may_be_held_back(&self, now: Instant) -> bool {
+    fn has_lost_connection(&self) -> bool {
         self.made_on.upgrade().is_none_or(|connection| connection.is_closed())
-            && self.result.borrow().as_ref().is_none_or(|outcome| now >= outcome.keep_until)
+    }
+
+    fn is_recent(&self) -> bool {
+        self.result.borrow().as_ref().is_some_and(|outcome| clock::now().boot < outcome.keep_until)
     }
 }
 
