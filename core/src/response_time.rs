@@ -34,7 +34,7 @@ impl ResponseTime {
         self.0.saturating_add(self.0 / 2)
     }
 
-    /// It is false before the first response.
+    /// It is false until a time has been noted.
     pub fn is_known_below(self, limit: Duration) -> bool {
         !self.0.is_zero() && self.0 < limit
     }

@@ -222,12 +222,16 @@ mod slow {
     use super::*;
     use crate::program::logins;
 
-    /// An adapter whose login has taken three seconds, and the proxy through which it reaches etcd.
-    async fn after_a_slow_login(server: &EtcdServer) -> Result<(Adapter, Proxy)> {
+    /// Its token stays recent for longer than a test lasts.
+    const SLOW_LOGIN: Duration = Duration::from_secs(3);
+    const SLOW_RESPONSE: Duration = Duration::from_millis(150);
+
+    /// An adapter whose login at its first endpoint has taken this long, and the proxy that is that endpoint.
+    async fn after_a_login(server: &EtcdServer, endpoints: usize, login: Duration) -> Result<(Adapter, Proxy)> {
         let proxy = Proxy::start(server.client_address(0).parse()?)?;
-        let endpoints = vec![format!("http://{}", proxy.address())];
+        let endpoints = [format!("http://{}", proxy.address()), server.endpoint()][..endpoints].to_vec();
         let mut adapter = Adapter::new(&EtcdConfig { endpoints, ..config(server, PASSWORD) }, ME)?;
-        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_secs(3)));
+        proxy.set(Direction::ToClient, Flow::Delay(login));
         adapter.lock().await?;
         Ok((adapter, proxy))
     }
@@ -246,7 +250,7 @@ mod slow {
     #[tokio::test]
     async fn timeouts_on_a_new_connection_do_not_repeat_a_slow_login() -> Result<()> {
         let server = server().await?;
-        let (mut adapter, proxy) = after_a_slow_login(&server).await?;
+        let (mut adapter, proxy) = after_a_login(&server, 1, SLOW_LOGIN).await?;
         let before = logins(&server).await?;
         proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1500)));
         proxy.cut();
@@ -257,20 +261,34 @@ mod slow {
         Ok(())
     }
 
-    /// Until the new login, the process cannot notice that etcd was wiped.
-    #[tokio::test]
-    async fn a_wiped_etcd_gets_a_new_login_soon_after_a_slow_login() -> Result<()> {
+    /// Until the new login, the process cannot notice that etcd was wiped, or that the endpoint belongs to another etcd.
+    async fn a_wiped_etcd_gets_a_login(endpoints: usize, login: Duration, delay: Duration) -> Result<()> {
         let (server, wiped) = (server().await?, server().await?);
         let mut client = server.any_client().await?;
         for _ in 0..200 {
             client.put("key", "", None).await?;
         }
-        let (mut adapter, proxy) = after_a_slow_login(&server).await?;
+        let (mut adapter, proxy) = after_a_login(&server, endpoints, login).await?;
         let before = logins(&wiped).await?;
-        proxy.heal();
+        proxy.set(Direction::ToClient, Flow::Delay(delay));
         proxy.retarget(wiped.client_address(0).parse()?);
         ensure!(timeouts_in(10, &mut adapter).await? > 0, "etcd has not held the token back");
         ensure!(logins(&wiped).await? > before, "no new login");
         Ok(())
+    }
+
+    #[tokio::test]
+    async fn a_recent_token_is_replaced_if_a_wiped_etcd_responds_promptly() -> Result<()> {
+        a_wiped_etcd_gets_a_login(1, SLOW_LOGIN, Duration::ZERO).await
+    }
+
+    #[tokio::test]
+    async fn an_old_token_is_replaced_although_a_wiped_etcd_is_slow() -> Result<()> {
+        a_wiped_etcd_gets_a_login(1, Duration::ZERO, SLOW_RESPONSE).await
+    }
+
+    #[tokio::test]
+    async fn with_several_endpoints_a_recent_token_is_replaced_although_a_wiped_etcd_is_slow() -> Result<()> {
+        a_wiped_etcd_gets_a_login(2, SLOW_LOGIN, SLOW_RESPONSE).await
     }
 }

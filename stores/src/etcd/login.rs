@@ -24,11 +24,11 @@ use crate::time::Instant;
 /// In this time, etcd checks three thousand passwords on one core.
 pub(super) const LOGIN_LIMIT: Duration = Duration::from_secs(300);
 
-/// An etcd that responds within this time is not busy with logins, because a single one takes as long.
+/// An etcd that responds within this time has no long queue of logins, because a single one takes as long.
 const PROMPT_RESPONSE: Duration = Duration::from_millis(100);
 
-/// While etcd is slow, a token is kept for this many times as long as its login took, and for `LOGIN_LIMIT` at most.
-/// Logins then take only a small part of the time, and a wiped etcd behind a slow network is still found.
+/// While etcd is slow, a token is kept for this many times as long as its login took. Logins then take only a small part
+/// of the time, and a wiped etcd behind a slow network is still found.
 const KEEP_FACTOR: u32 = 10;
 
 /// `None` if authentication is switched off on the server.
@@ -36,6 +36,8 @@ type Token = Option<HeaderValue>;
 
 pub(super) struct Login {
     auth: AuthConfig,
+    /// The longest time for which a token counts as recent.
+    keep_max: Duration,
     latest: Mutex<Option<Arc<LoginAttempt>>>,
 }
 
@@ -52,8 +54,10 @@ struct Outcome {
 }
 
 impl Login {
-    pub(super) fn new(auth: AuthConfig) -> Self {
-        Self { auth, latest: Mutex::default() }
+    /// With several endpoints, no token counts as recent, because a second etcd must be found without delay.
+    pub(super) fn new(auth: AuthConfig, endpoints: usize) -> Self {
+        let keep_max = if endpoints == 1 { LOGIN_LIMIT } else { Duration::ZERO };
+        Self { auth, keep_max, latest: Mutex::default() }
     }
 
     /// The attempt that is running or has succeeded. If there is none, one begins on this connection.
@@ -69,7 +73,7 @@ impl Login {
             let (result, mut task) = (watch::Sender::default(), JoinSet::new());
             let made_on = Arc::downgrade(connection);
             let (channel, connection) = (Arc::clone(channel), Arc::clone(connection));
-            let (auth, publisher) = (self.auth.clone(), result.clone());
+            let (auth, keep_max, publisher) = (self.auth.clone(), self.keep_max, result.clone());
             task.spawn(async move {
                 let login = channel.supervise(
                     &connection,
@@ -81,7 +85,7 @@ impl Login {
                 let token = token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)));
                 connection.set_logging_in(false);
                 let now = clock::now().boot;
-                let keep_until = now.after(now.since(began).saturating_mul(KEEP_FACTOR).min(LOGIN_LIMIT));
+                let keep_until = now.after(now.since(began).saturating_mul(KEEP_FACTOR).min(keep_max));
                 publisher.send_replace(Some(Outcome { token, keep_until }));
             });
             Arc::new(LoginAttempt { result, made_on, _task: task })
