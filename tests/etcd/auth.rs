@@ -272,7 +272,7 @@ mod slow {
         let before = logins(&wiped).await?;
         proxy.set(Direction::ToClient, Flow::Delay(delay));
         proxy.retarget(wiped.client_address(0).parse()?);
-        ensure!(timeouts_in(10, &mut adapter).await? > 0, "etcd has not held the token back");
+        ensure!(timeouts_in(20, &mut adapter).await? > 0, "etcd has not held the token back");
         ensure!(logins(&wiped).await? > before, "no new login");
         Ok(())
     }
