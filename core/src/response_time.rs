@@ -34,11 +34,6 @@ impl ResponseTime {
         self.0.saturating_add(self.0 / 2)
     }
 
-    /// It is false until a time has been noted.
-    pub fn is_known_below(self, limit: Duration) -> bool {
-        !self.0.is_zero() && self.0 < limit
-    }
-
     /// When the next request is overdue. One attempt timeout always remains for the second try.
     pub fn overdue_after(self, attempt_timeout: Duration) -> Duration {
         let latest = response_limit(attempt_timeout).saturating_sub(attempt_timeout);

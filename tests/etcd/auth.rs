@@ -222,16 +222,11 @@ mod slow {
     use super::*;
     use crate::program::logins;
 
-    /// Its token stays recent for longer than a test lasts.
-    const SLOW_LOGIN: Duration = Duration::from_secs(3);
-    const SLOW_RESPONSE: Duration = Duration::from_millis(150);
-
-    /// An adapter whose login at its first endpoint has taken this long, and the proxy that is that endpoint.
-    async fn after_a_login(server: &EtcdServer, endpoints: usize, login: Duration) -> Result<(Adapter, Proxy)> {
+    /// An adapter that has logged in at its first endpoint, and the proxy that is that endpoint.
+    async fn after_a_login(server: &EtcdServer) -> Result<(Adapter, Proxy)> {
         let proxy = Proxy::start(server.client_address(0).parse()?)?;
-        let endpoints = [format!("http://{}", proxy.address()), server.endpoint()][..endpoints].to_vec();
+        let endpoints = vec![format!("http://{}", proxy.address()), server.endpoint()];
         let mut adapter = Adapter::new(&EtcdConfig { endpoints, ..config(server, PASSWORD) }, ME)?;
-        proxy.set(Direction::ToClient, Flow::Delay(login));
         adapter.lock().await?;
         Ok((adapter, proxy))
     }
@@ -248,9 +243,9 @@ mod slow {
 
     /// Each further login would make a busy etcd slower, and so cause the next timeouts.
     #[tokio::test]
-    async fn timeouts_on_a_new_connection_do_not_repeat_a_slow_login() -> Result<()> {
+    async fn timeouts_on_a_new_connection_do_not_repeat_the_login() -> Result<()> {
         let server = server().await?;
-        let (mut adapter, proxy) = after_a_login(&server, 1, SLOW_LOGIN).await?;
+        let (mut adapter, proxy) = after_a_login(&server).await?;
         let before = logins(&server).await?;
         proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1500)));
         proxy.cut();
@@ -262,33 +257,19 @@ mod slow {
     }
 
     /// Until the new login, the process cannot notice that etcd was wiped, or that the endpoint belongs to another etcd.
-    async fn a_wiped_etcd_gets_a_login(endpoints: usize, login: Duration, delay: Duration) -> Result<()> {
+    #[tokio::test]
+    async fn a_wiped_etcd_gets_a_login_although_it_is_slow() -> Result<()> {
         let (server, wiped) = (server().await?, server().await?);
         let mut client = server.any_client().await?;
         for _ in 0..200 {
             client.put("key", "", None).await?;
         }
-        let (mut adapter, proxy) = after_a_login(&server, endpoints, login).await?;
+        let (mut adapter, proxy) = after_a_login(&server).await?;
         let before = logins(&wiped).await?;
-        proxy.set(Direction::ToClient, Flow::Delay(delay));
+        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(150)));
         proxy.retarget(wiped.client_address(0).parse()?);
         ensure!(timeouts_in(20, &mut adapter).await? > 0, "etcd has not held the token back");
         ensure!(logins(&wiped).await? > before, "no new login");
         Ok(())
-    }
-
-    #[tokio::test]
-    async fn a_recent_token_is_replaced_if_a_wiped_etcd_responds_promptly() -> Result<()> {
-        a_wiped_etcd_gets_a_login(1, SLOW_LOGIN, Duration::ZERO).await
-    }
-
-    #[tokio::test]
-    async fn an_old_token_is_replaced_although_a_wiped_etcd_is_slow() -> Result<()> {
-        a_wiped_etcd_gets_a_login(1, Duration::ZERO, SLOW_RESPONSE).await
-    }
-
-    #[tokio::test]
-    async fn with_several_endpoints_a_recent_token_is_replaced_although_a_wiped_etcd_is_slow() -> Result<()> {
-        a_wiped_etcd_gets_a_login(2, SLOW_LOGIN, SLOW_RESPONSE).await
     }
 }

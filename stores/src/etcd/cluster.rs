@@ -27,8 +27,8 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn new(config: EtcdConfig) -> Self {
-        let login = |auth| Arc::new(Login::new(auth, config.endpoints.len()));
-        let logins = config.endpoints.iter().filter_map(|_| config.auth.clone()).map(login).collect();
+        let logins =
+            config.endpoints.iter().filter_map(|_| config.auth.clone()).map(Login::new).map(Arc::new).collect();
         Self { config, logins, surveyed: Arc::default() }
     }
 

@@ -95,13 +95,20 @@ impl Connection {
     }
 
     /// Returns when the headers of the response have arrived. etcd sends them with its first message.
-    pub(super) async fn send(&self, mut request: Request<Body>) -> Result<Response<Body>, CallError> {
+    pub(super) async fn send(
+        &self,
+        mut request: Request<Body>,
+        token: Option<HeaderValue>,
+    ) -> Result<Response<Body>, CallError> {
         let mut uri = self.dialler.origin.clone().into_parts();
         uri.path_and_query = request.uri().path_and_query().cloned();
         *request.uri_mut() = Uri::from_parts(uri).map_err(|error| from_transport_error(&error))?;
         // With this header, a member that has lost its leader reports an error at once and ends its streams, instead of
         // staying silent.
         request.headers_mut().insert("hasleader", HeaderValue::from_static("true"));
+        if let Some(token) = token {
+            request.headers_mut().insert("token", token);
+        }
         let mut sender = self.connected().await?;
         let sent = clock::now().boot;
         let response = sender.send_request(request).await.map_err(|error| from_transport_error(&error))?;
@@ -110,12 +117,12 @@ impl Connection {
         Ok(response.map(Body::new))
     }
 
-    /// A client that sends no token.
-    pub(super) async fn anonymous_client(self: &Arc<Self>) -> Result<Client, CallError> {
+    /// A client that waits for each response without a limit.
+    pub(super) async fn client(self: &Arc<Self>, token: Option<HeaderValue>) -> Result<Client, CallError> {
         let connection = Arc::clone(self);
         let send = move |request| {
-            let connection = Arc::clone(&connection);
-            async move { connection.send(request).await.map_err(TransportFailure) }
+            let (connection, token) = (Arc::clone(&connection), token.clone());
+            async move { connection.send(request, token).await.map_err(TransportFailure) }
         };
         client_of(Service::new(service_fn(send))).await
     }
@@ -123,10 +130,17 @@ impl Connection {
     /// Whether the member serves a linearizable read. This needs no login, because etcd asks the other members before
     /// it refuses the read.
     pub(super) async fn is_healthy(self: &Arc<Self>) -> bool {
-        let Ok(mut client) = self.anonymous_client().await else { return false };
+        let Ok(mut client) = self.client(None).await else { return false };
         let Err(error) = client.get("health", Some(GetOptions::new().with_count_only())).await else { return true };
         let kind = self.on_failure(from_client_error(&error)).kind;
         matches!(kind, CallErrorKind::Unauthenticated | CallErrorKind::PermissionDenied)
+    }
+
+    /// Whether the member refuses the token. The read is serializable, so it does not wait for the other members.
+    pub(super) async fn refuses(self: &Arc<Self>, token: &HeaderValue) -> bool {
+        let Ok(mut client) = self.client(Some(token.clone())).await else { return false };
+        let read = client.get("health", Some(GetOptions::new().with_count_only().with_serializable())).await;
+        read.is_err_and(|error| from_client_error(&error).kind == CallErrorKind::Unauthenticated)
     }
 
     /// Notes what an error shows about the member, and adds the likely cause to it.

@@ -101,15 +101,18 @@ impl Endpoint {
                 may_repeat = false;
             }
         };
+        // Waiting for a check of the token can cause a timeout, which must not start the next check.
+        let login = self.login.as_ref().filter(|login| !login.is_pending());
         let result = timeout(limit, attempts).await;
         let result = result.unwrap_or_else(|_elapsed| Err(self.explain_timeout(no_response(limit), attempt_timeout)));
-        if let Some(login) = &self.login
+        if let Some(login) = login
             && result
                 .as_ref()
                 .is_err_and(|error| error.kind == CallErrorKind::Timeout && *error != connection_replaced())
-            && self.channel.in_use().is_some_and(|connection| !is_out_of_order(&connection, attempt_timeout))
+            && let Some(connection) = self.channel.in_use()
+            && !is_out_of_order(&connection, attempt_timeout)
         {
-            login.on_held_back(self.response_time());
+            login.on_timeout(&self.channel, &connection, attempt_timeout);
         }
         result
     }

@@ -7,7 +7,6 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use bellwether_core::response_time::ResponseTime;
 use hyper::header::HeaderValue;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -17,47 +16,33 @@ use super::channel::Channel;
 use super::connection::{Connection, wait_for_some};
 use super::credentials::current_password;
 use super::error::{call_error, from_client_error, is_auth_disabled, no_response};
-use crate::clock;
 use crate::election::etcd::{CallError, CallErrorKind};
-use crate::time::Instant;
 
 /// In this time, etcd checks three thousand passwords on one core.
 pub(super) const LOGIN_LIMIT: Duration = Duration::from_secs(300);
-
-/// An etcd that responds within this time has no long queue of logins, because a single one takes as long.
-const PROMPT_RESPONSE: Duration = Duration::from_millis(100);
-
-/// While etcd is slow, a token is kept for this many times as long as its login took. Logins then take only a small part
-/// of the time, and a wiped etcd behind a slow network is still found.
-const KEEP_FACTOR: u32 = 10;
 
 /// `None` if authentication is switched off on the server.
 type Token = Option<HeaderValue>;
 
 pub(super) struct Login {
     auth: AuthConfig,
-    /// The longest time for which a token counts as recent.
-    keep_max: Duration,
     latest: Mutex<Option<Arc<LoginAttempt>>>,
 }
 
 pub(super) struct LoginAttempt {
-    result: watch::Sender<Option<Outcome>>,
-    made_on: Weak<Connection>,
+    result: watch::Sender<Option<Result<Issued, CallError>>>,
     _task: JoinSet<()>,
 }
 
 #[derive(Clone)]
-struct Outcome {
-    token: Result<Token, CallError>,
-    keep_until: Instant,
+struct Issued {
+    token: Token,
+    over: Weak<Connection>,
 }
 
 impl Login {
-    /// With several endpoints, no token counts as recent, because a second etcd must be found without delay.
-    pub(super) fn new(auth: AuthConfig, endpoints: usize) -> Self {
-        let keep_max = if endpoints == 1 { LOGIN_LIMIT } else { Duration::ZERO };
-        Self { auth, keep_max, latest: Mutex::default() }
+    pub(super) fn new(auth: AuthConfig) -> Self {
+        Self { auth, latest: Mutex::default() }
     }
 
     /// The attempt that is running or has succeeded. If there is none, one begins on this connection.
@@ -68,28 +53,36 @@ impl Login {
         attempt_timeout: Duration,
     ) -> Arc<LoginAttempt> {
         let mut latest = self.latest();
-        latest.take_if(|attempt| matches!(*attempt.result.borrow(), Some(Outcome { token: Err(_), .. })));
-        Arc::clone(latest.get_or_insert_with(|| {
-            let (result, mut task) = (watch::Sender::default(), JoinSet::new());
-            let made_on = Arc::downgrade(connection);
-            let (channel, connection) = (Arc::clone(channel), Arc::clone(connection));
-            let (auth, keep_max, publisher) = (self.auth.clone(), self.keep_max, result.clone());
-            task.spawn(async move {
-                let login = channel.supervise(
-                    &connection,
-                    attempt_timeout,
-                    Box::pin(authenticate(&channel, &connection, auth)),
-                );
-                let began = clock::now().boot;
-                let token = tokio::time::timeout(LOGIN_LIMIT, login).await;
-                let token = token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)));
-                connection.set_logging_in(false);
-                let now = clock::now().boot;
-                let keep_until = now.after(now.since(began).saturating_mul(KEEP_FACTOR).min(keep_max));
-                publisher.send_replace(Some(Outcome { token, keep_until }));
-            });
-            Arc::new(LoginAttempt { result, made_on, _task: task })
-        }))
+        latest.take_if(|attempt| matches!(*attempt.result.borrow(), Some(Err(_))));
+        Arc::clone(latest.get_or_insert_with(|| self.begin(channel, connection, attempt_timeout, None)))
+    }
+
+    /// Logs in, unless `doubted` turns out to be usable.
+    fn begin(
+        &self,
+        channel: &Arc<Channel>,
+        connection: &Arc<Connection>,
+        attempt_timeout: Duration,
+        doubted: Option<Issued>,
+    ) -> Arc<LoginAttempt> {
+        let (channel, connection, auth) = (Arc::clone(channel), Arc::clone(connection), self.auth.clone());
+        let login = async move {
+            if let Some(issued) = doubted {
+                let check = async { Ok(needs_login(&connection, &issued.token).await) };
+                if channel.supervise(&connection, attempt_timeout, Box::pin(check)).await != Ok(true) {
+                    return Ok(issued);
+                }
+            }
+            let login = Box::pin(authenticate(&channel, &connection, auth));
+            let token = tokio::time::timeout(LOGIN_LIMIT, channel.supervise(&connection, attempt_timeout, login)).await;
+            connection.set_logging_in(false);
+            let token = token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)))?;
+            Ok(Issued { token, over: Arc::downgrade(&connection) })
+        };
+        let (result, mut task) = (watch::Sender::default(), JoinSet::new());
+        let publisher = result.clone();
+        task.spawn(async move { drop(publisher.send_replace(Some(login.await))) });
+        Arc::new(LoginAttempt { result, _task: task })
     }
 
     pub(super) fn is_pending(&self) -> bool {
@@ -102,13 +95,14 @@ impl Login {
     }
 
     /// A request has timed out although etcd responds. If the token is from a connection that has ended, etcd may have
-    /// been wiped or restored since, and holds back each request with that token.
-    ///
-    /// An etcd that is busy with logins lets requests time out too, and more logins would keep it busy. So a recent token
-    /// is given up only if etcd responds promptly to other requests, such as the health check, which has no token.
-    pub(super) fn on_held_back(&self, response_time: ResponseTime) {
-        let is_prompt = response_time.is_known_below(PROMPT_RESPONSE);
-        self.latest().take_if(|latest| latest.has_lost_connection() && (is_prompt || !latest.is_recent()));
+    /// been wiped or restored since, and holds back each request with that token. But requests also time out while
+    /// etcd is busy with logins, and more logins would keep it busy. So the token is checked first.
+    pub(super) fn on_timeout(&self, channel: &Arc<Channel>, connection: &Arc<Connection>, attempt_timeout: Duration) {
+        let mut latest = self.latest();
+        let issued = latest.as_ref().and_then(|attempt| attempt.result.borrow().clone()?.ok());
+        if issued.as_ref().is_some_and(|issued| issued.over.upgrade().is_none_or(|old| old.is_closed())) {
+            *latest = Some(self.begin(channel, connection, attempt_timeout, issued));
+        }
     }
 
     pub(super) fn forget(&self) {
@@ -122,21 +116,25 @@ impl Login {
 
 impl LoginAttempt {
     pub(super) async fn token(&self) -> Result<Token, CallError> {
-        wait_for_some(&self.result).await.token
+        Ok(wait_for_some(&self.result).await?.token)
     }
+}
 
-    fn has_lost_connection(&self) -> bool {
-        self.made_on.upgrade().is_none_or(|connection| connection.is_closed())
-    }
-
-    fn is_recent(&self) -> bool {
-        self.result.borrow().as_ref().is_some_and(|outcome| clock::now().boot < outcome.keep_until)
+/// Whether etcd refuses the token or holds it back. A busy etcd delays all requests alike, so the token counts as held
+/// back only if two later reads without it overtake it. After the first one, a member that lagged has caught up.
+async fn needs_login(connection: &Arc<Connection>, token: &Token) -> bool {
+    let Some(token) = token else { return true };
+    tokio::select! {
+        biased;
+        is_refused = connection.refuses(token) => is_refused,
+        is_overtaken = async { connection.is_healthy().await && connection.is_healthy().await } => is_overtaken,
+        () = tokio::time::sleep(LOGIN_LIMIT) => true,
     }
 }
 
 async fn authenticate(channel: &Channel, connection: &Arc<Connection>, auth: AuthConfig) -> Result<Token, CallError> {
     let password = current_password(auth.password).await?;
-    let mut client = connection.anonymous_client().await?.auth_client();
+    let mut client = connection.client(None).await?.auth_client();
     connection.connected().await?;
     connection.set_logging_in(true);
     match client.authenticate(auth.user, password).await {

@@ -39,11 +39,8 @@ impl Session {
         Service::new(service_fn(move |request| Arc::clone(&session).send(request).boxed().map_err(TransportFailure)))
     }
 
-    async fn send(self: Arc<Self>, mut request: Request<Body>) -> Result<Response<Body>, CallError> {
-        if let Some(token) = &self.token {
-            request.headers_mut().insert("token", token.clone());
-        }
-        let (uri, response) = (request.uri().clone(), self.connection.send(request));
+    async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<Body>, CallError> {
+        let (uri, response) = (request.uri().clone(), self.connection.send(request, self.token.clone()));
         match &self.second_tries {
             Some(tries) => tries.wait_for_response(self.attempt_timeout, uri.path(), response).await,
             None => response.await,
