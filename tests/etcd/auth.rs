@@ -219,39 +219,64 @@ async fn when_the_status_is_refused_version_and_alarms_come_from_pages() -> Resu
 }
 
 mod slow {
+    use bellwether::election::RecordSpec;
+    use bellwether::ids::Server;
+    use bellwether::stores::contract::{ConditionalWrite, ElectionName, Store as _, WritePurpose};
+    use bellwether::stores::etcd::ConfiguredEtcd;
+    use bellwether_core::once::JobName;
+    use bellwether_core::records::Unchanged;
+
     use super::*;
+    use crate::harness::lock_key;
     use crate::program::logins;
 
-    /// An adapter that has logged in at its first endpoint, and the proxy that is that endpoint.
-    async fn after_a_login(server: &EtcdServer) -> Result<(Adapter, Proxy)> {
+    /// A list of two endpoints of this etcd, and the proxy that is the second one.
+    fn two_endpoints(server: &EtcdServer) -> Result<(EtcdConfig, Proxy)> {
         let proxy = Proxy::start(server.client_address(0).parse()?)?;
-        let endpoints = vec![format!("http://{}", proxy.address()), server.endpoint()];
-        let mut adapter = Adapter::new(&EtcdConfig { endpoints, ..config(server, PASSWORD) }, ME)?;
-        adapter.lock().await?;
-        Ok((adapter, proxy))
+        let endpoints = vec![server.endpoint(), format!("http://{}", proxy.address())];
+        Ok((EtcdConfig { endpoints, ..config(server, PASSWORD) }, proxy))
     }
 
-    /// Makes calls that each give up after a second, and counts those that time out.
-    async fn timeouts_in(calls: u32, adapter: &mut Adapter) -> Result<u32> {
-        let mut timeouts = 0;
-        for _ in 0..calls {
-            let result = adapter.try_call_at(0, Duration::from_millis(250), Call::Confirm).await?;
-            timeouts += u32::from(result.is_err_and(|error| error.kind == CallErrorKind::Timeout));
+    /// The second etcd holds back the tokens of the first, whose log is longer.
+    async fn used_and_wiped() -> Result<(EtcdServer, EtcdServer)> {
+        let (used, wiped) = (server().await?, server().await?);
+        let mut client = used.any_client().await?;
+        for _ in 0..200 {
+            client.put("key", "", None).await?;
         }
-        Ok(timeouts)
+        Ok((used, wiped))
+    }
+
+    /// Makes a call to the second endpoint that gives up after a second.
+    async fn times_out(adapter: &mut Adapter) -> Result<bool> {
+        let result = adapter.try_call_at(1, Duration::from_millis(250), Call::Confirm).await?;
+        Ok(result.is_err_and(|error| error.kind == CallErrorKind::Timeout))
+    }
+
+    async fn wait_for_response(adapter: &mut Adapter) -> Result<()> {
+        let response = async || Ok(adapter.try_call_at(1, CALL_TIMEOUT, Call::Confirm).await?.is_ok());
+        support::eventually("a response", response).await
     }
 
     /// Each further login would make a busy etcd slower, and so cause the next timeouts.
     #[tokio::test]
-    async fn timeouts_on_a_new_connection_do_not_repeat_the_login() -> Result<()> {
+    async fn timeouts_and_cut_connections_do_not_repeat_the_login() -> Result<()> {
         let server = server().await?;
-        let (mut adapter, proxy) = after_a_login(&server).await?;
+        let (config, proxy) = two_endpoints(&server)?;
+        let mut adapter = Adapter::new(&config, ME)?;
+        wait_for_response(&mut adapter).await?;
         let before = logins(&server).await?;
         proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1500)));
-        proxy.cut();
-        ensure!(timeouts_in(5, &mut adapter).await? >= 3, "too few calls have timed out");
+        // A cut can also interrupt the check of the token.
+        for calls in [2, 3] {
+            proxy.cut();
+            for _ in 0..calls {
+                times_out(&mut adapter).await?;
+            }
+        }
+        ensure!(times_out(&mut adapter).await?);
         proxy.heal();
-        adapter.lock().await?;
+        wait_for_response(&mut adapter).await?;
         assert_eq!(logins(&server).await?, before);
         Ok(())
     }
@@ -259,17 +284,36 @@ mod slow {
     /// Until the new login, the process cannot notice that etcd was wiped, or that the endpoint belongs to another etcd.
     #[tokio::test]
     async fn a_wiped_etcd_gets_a_login_although_it_is_slow() -> Result<()> {
-        let (server, wiped) = (server().await?, server().await?);
-        let mut client = server.any_client().await?;
-        for _ in 0..200 {
-            client.put("key", "", None).await?;
-        }
-        let (mut adapter, proxy) = after_a_login(&server).await?;
-        let before = logins(&wiped).await?;
+        let (used, wiped) = used_and_wiped().await?;
+        let (config, proxy) = two_endpoints(&used)?;
+        let mut adapter = Adapter::new(&config, ME)?;
+        wait_for_response(&mut adapter).await?;
         proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(150)));
         proxy.retarget(wiped.client_address(0).parse()?);
-        ensure!(timeouts_in(20, &mut adapter).await? > 0, "etcd has not held the token back");
-        ensure!(logins(&wiped).await? > before, "no new login");
-        Ok(())
+        support::eventually("etcd holds the token back", async || times_out(&mut adapter).await).await?;
+        wait_for_response(&mut adapter).await
+    }
+
+    #[tokio::test]
+    async fn a_slow_second_etcd_that_holds_the_token_back_does_not_count_as_down() -> Result<()> {
+        let (used, wiped) = used_and_wiped().await?;
+        let (config, proxy) = two_endpoints(&used)?;
+        let election = ElectionName { namespace: "default".into(), name: "web".into() };
+        let records = ConfiguredEtcd::new(election, lock_key(), config).records();
+        let claim = ConditionalWrite {
+            unchanged: Unchanged { server: Server::ONLY, version: None },
+            content: r#"{"version":1}"#.into(),
+            shown: RecordSpec::default(),
+            purpose: WritePurpose::Claim,
+        };
+        let job = |name| JobName::parse(name).expect("the name is valid");
+        records.replace(&job("first"), &claim).await?;
+        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1100)));
+        proxy.retarget(wiped.client_address(0).parse()?);
+        support::eventually("the refusal", async || match records.replace(&job("second"), &claim).await {
+            Ok(_) => bail!("the run was claimed in one of two etcds"),
+            Err(error) => Ok(error.to_string().contains("more than one etcd cluster")),
+        })
+        .await
     }
 }

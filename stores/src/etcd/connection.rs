@@ -39,6 +39,14 @@ pub(super) const PING_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Sends gRPC requests.
 pub(super) type Service = BoxCloneSyncService<Request<Body>, Response<Body>, TransportFailure>;
 
+/// How a working member responds to a read.
+#[derive(PartialEq, Eq)]
+pub(super) enum Access {
+    Granted,
+    Denied,
+    Unauthenticated,
+}
+
 /// It connects in the background, and closes when it is dropped.
 pub(super) struct Connection {
     dialler: Arc<Dialler>,
@@ -130,17 +138,22 @@ impl Connection {
     /// Whether the member serves a linearizable read. This needs no login, because etcd asks the other members before
     /// it refuses the read.
     pub(super) async fn is_healthy(self: &Arc<Self>) -> bool {
-        let Ok(mut client) = self.client(None).await else { return false };
-        let Err(error) = client.get("health", Some(GetOptions::new().with_count_only())).await else { return true };
-        let kind = self.on_failure(from_client_error(&error)).kind;
-        matches!(kind, CallErrorKind::Unauthenticated | CallErrorKind::PermissionDenied)
+        self.read_with(None, GetOptions::new()).await.is_ok()
     }
 
-    /// Whether the member refuses the token. The read is serializable, so it does not wait for the other members.
-    pub(super) async fn refuses(self: &Arc<Self>, token: &HeaderValue) -> bool {
-        let Ok(mut client) = self.client(Some(token.clone())).await else { return false };
-        let read = client.get("health", Some(GetOptions::new().with_count_only().with_serializable())).await;
-        read.is_err_and(|error| from_client_error(&error).kind == CallErrorKind::Unauthenticated)
+    /// Reads a key whose value does not matter.
+    pub(super) async fn read_with(
+        self: &Arc<Self>,
+        token: Option<HeaderValue>,
+        options: GetOptions,
+    ) -> Result<Access, CallError> {
+        let read = self.client(token).await?.get("health", Some(options.with_count_only())).await;
+        match read.map_err(|error| self.on_failure(from_client_error(&error))) {
+            Ok(_) => Ok(Access::Granted),
+            Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(Access::Denied),
+            Err(error) if error.kind == CallErrorKind::Unauthenticated => Ok(Access::Unauthenticated),
+            Err(error) => Err(error),
+        }
     }
 
     /// Notes what an error shows about the member, and adds the likely cause to it.

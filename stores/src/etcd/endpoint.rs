@@ -101,11 +101,9 @@ impl Endpoint {
                 may_repeat = false;
             }
         };
-        // Waiting for a check of the token can cause a timeout, which must not start the next check.
-        let login = self.login.as_ref().filter(|login| !login.is_pending());
         let result = timeout(limit, attempts).await;
         let result = result.unwrap_or_else(|_elapsed| Err(self.explain_timeout(no_response(limit), attempt_timeout)));
-        if let Some(login) = login
+        if let Some(login) = &self.login
             && result
                 .as_ref()
                 .is_err_and(|error| error.kind == CallErrorKind::Timeout && *error != connection_replaced())
@@ -191,6 +189,12 @@ impl Endpoint {
     /// Whether a new token may fix this failure.
     pub(super) fn wants_new_token(&self, kind: CallErrorKind) -> bool {
         self.login.is_some() && kind == CallErrorKind::Unauthenticated
+    }
+
+    /// Whether the member responds, and a token that it may hold back is being checked or replaced.
+    pub(super) fn is_checking_token(&self, attempt_timeout: Duration) -> bool {
+        self.login.as_ref().is_some_and(|login| login.is_checking())
+            && self.channel.in_use().is_some_and(|connection| !is_out_of_order(&connection, attempt_timeout))
     }
 
     pub(super) fn response_time(&self) -> ResponseTime {

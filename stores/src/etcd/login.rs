@@ -7,13 +7,14 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use etcd_client::GetOptions;
 use hyper::header::HeaderValue;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::AuthConfig;
 use super::channel::Channel;
-use super::connection::{Connection, wait_for_some};
+use super::connection::{Access, Connection, wait_for_some};
 use super::credentials::current_password;
 use super::error::{call_error, from_client_error, is_auth_disabled, no_response};
 use crate::election::etcd::{CallError, CallErrorKind};
@@ -30,14 +31,11 @@ pub(super) struct Login {
 }
 
 pub(super) struct LoginAttempt {
-    result: watch::Sender<Option<Result<Issued, CallError>>>,
+    result: watch::Sender<Option<Result<Token, CallError>>>,
+    made_on: Weak<Connection>,
+    /// An earlier token. It is checked first, and the password is sent only if that token is not usable.
+    doubted: Token,
     _task: JoinSet<()>,
-}
-
-#[derive(Clone)]
-struct Issued {
-    token: Token,
-    over: Weak<Connection>,
 }
 
 impl Login {
@@ -53,40 +51,42 @@ impl Login {
         attempt_timeout: Duration,
     ) -> Arc<LoginAttempt> {
         let mut latest = self.latest();
-        latest.take_if(|attempt| matches!(*attempt.result.borrow(), Some(Err(_))));
-        Arc::clone(latest.get_or_insert_with(|| self.begin(channel, connection, attempt_timeout, None)))
+        let failed = latest.take_if(|attempt| matches!(*attempt.result.borrow(), Some(Err(_))));
+        let doubted = failed.and_then(|failed| failed.doubted.clone());
+        Arc::clone(latest.get_or_insert_with(|| self.begin(channel, connection, attempt_timeout, doubted)))
     }
 
-    /// Logs in, unless `doubted` turns out to be usable.
     fn begin(
         &self,
         channel: &Arc<Channel>,
         connection: &Arc<Connection>,
         attempt_timeout: Duration,
-        doubted: Option<Issued>,
+        doubted: Token,
     ) -> Arc<LoginAttempt> {
-        let (channel, connection, auth) = (Arc::clone(channel), Arc::clone(connection), self.auth.clone());
-        let login = async move {
-            if let Some(issued) = doubted {
-                let check = async { Ok(needs_login(&connection, &issued.token).await) };
-                if channel.supervise(&connection, attempt_timeout, Box::pin(check)).await != Ok(true) {
-                    return Ok(issued);
+        let (result, mut task) = (watch::Sender::default(), JoinSet::new());
+        let made_on = Arc::downgrade(connection);
+        let (channel, connection) = (Arc::clone(channel), Arc::clone(connection));
+        let (auth, old_token, publisher) = (self.auth.clone(), doubted.clone(), result.clone());
+        task.spawn(async move {
+            let login = Box::pin(async {
+                if old_token.is_some() && is_usable(&connection, old_token.clone()).await? {
+                    return Ok(old_token);
                 }
-            }
-            let login = Box::pin(authenticate(&channel, &connection, auth));
+                authenticate(&channel, &connection, auth).await
+            });
             let token = tokio::time::timeout(LOGIN_LIMIT, channel.supervise(&connection, attempt_timeout, login)).await;
             connection.set_logging_in(false);
-            let token = token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)))?;
-            Ok(Issued { token, over: Arc::downgrade(&connection) })
-        };
-        let (result, mut task) = (watch::Sender::default(), JoinSet::new());
-        let publisher = result.clone();
-        task.spawn(async move { drop(publisher.send_replace(Some(login.await))) });
-        Arc::new(LoginAttempt { result, _task: task })
+            publisher.send_replace(Some(token.unwrap_or_else(|_elapsed| Err(no_response(LOGIN_LIMIT)))));
+        });
+        Arc::new(LoginAttempt { result, made_on, doubted, _task: task })
     }
 
     pub(super) fn is_pending(&self) -> bool {
         self.latest().as_ref().is_some_and(|attempt| attempt.result.borrow().is_none())
+    }
+
+    pub(super) fn is_checking(&self) -> bool {
+        self.latest().as_ref().is_some_and(|attempt| attempt.doubted.is_some() && attempt.result.borrow().is_none())
     }
 
     /// Forgets a token that etcd has refused, unless another call has replaced it.
@@ -96,12 +96,12 @@ impl Login {
 
     /// A request has timed out although etcd responds. If the token is from a connection that has ended, etcd may have
     /// been wiped or restored since, and holds back each request with that token. But requests also time out while
-    /// etcd is busy with logins, and more logins would keep it busy. So the token is checked first.
+    /// etcd is busy with logins, and more logins would keep it busy. So the token is only doubted.
     pub(super) fn on_timeout(&self, channel: &Arc<Channel>, connection: &Arc<Connection>, attempt_timeout: Duration) {
         let mut latest = self.latest();
-        let issued = latest.as_ref().and_then(|attempt| attempt.result.borrow().clone()?.ok());
-        if issued.as_ref().is_some_and(|issued| issued.over.upgrade().is_none_or(|old| old.is_closed())) {
-            *latest = Some(self.begin(channel, connection, attempt_timeout, issued));
+        if let Some(old) = latest.take_if(|latest| latest.made_on.upgrade().is_none_or(|it| it.is_closed())) {
+            let doubted = old.result.borrow().clone().and_then(Result::ok).unwrap_or_else(|| old.doubted.clone());
+            *latest = Some(self.begin(channel, connection, attempt_timeout, doubted));
         }
     }
 
@@ -116,19 +116,27 @@ impl Login {
 
 impl LoginAttempt {
     pub(super) async fn token(&self) -> Result<Token, CallError> {
-        Ok(wait_for_some(&self.result).await?.token)
+        wait_for_some(&self.result).await
     }
 }
 
-/// Whether etcd refuses the token or holds it back. A busy etcd delays all requests alike, so the token counts as held
-/// back only if two later reads without it overtake it. After the first one, a member that lagged has caught up.
-async fn needs_login(connection: &Arc<Connection>, token: &Token) -> bool {
-    let Some(token) = token else { return true };
+/// The token counts as held back if two reads without it, one after the other, overtake a read with it. A member that
+/// lags has caught up after the first one. The others are serializable, so they do not wait for the other members.
+async fn is_usable(connection: &Arc<Connection>, token: Token) -> Result<bool, CallError> {
+    let is_accepted = async {
+        let read = |token| connection.read_with(token, GetOptions::new().with_serializable());
+        let (with_token, without) = tokio::try_join!(read(token), read(None))?;
+        // While authentication is switched off, etcd may accept a token that it will hold back later.
+        Ok(with_token != Access::Unauthenticated && without != Access::Granted)
+    };
+    let overtaken = async {
+        connection.read_with(None, GetOptions::new()).await?;
+        connection.read_with(None, GetOptions::new()).await
+    };
     tokio::select! {
         biased;
-        is_refused = connection.refuses(token) => is_refused,
-        is_overtaken = async { connection.is_healthy().await && connection.is_healthy().await } => is_overtaken,
-        () = tokio::time::sleep(LOGIN_LIMIT) => true,
+        is_accepted = is_accepted => is_accepted,
+        overtaken = overtaken => overtaken.map(|_| false),
     }
 }
 

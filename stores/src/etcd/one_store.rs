@@ -21,7 +21,7 @@ use crate::random::random;
 /// Longer than a request about a job may take. Then etcd removes the mark, also if this process has died.
 const MARK_TTL_SECONDS: i64 = 10;
 
-/// An endpoint that belongs to another etcd than the one in use, which has written `mark`. Endpoints that fail are left out.
+/// An endpoint that belongs to another etcd than the one in use, which has written `mark`. Endpoints that are down are left out.
 ///
 /// As in the election, it is enough that more than half of the endpoints belong to that one's etcd: only one etcd
 /// can have that many. So a silent member delays no start.
@@ -31,22 +31,23 @@ pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Re
         reads.push(async move { (other, has_key(other, mark).await) });
     }
     let count = reads.len() + 1;
-    let (mut with_mark, mut foreign) = (1, None);
+    let (mut with_mark, mut foreign, mut undecided) = (1, None, None);
     while let Some((other, read)) = reads.next().await {
         match read {
-            Ok(true) => with_mark += 1,
-            Ok(false) => foreign = Some(other),
-            Err(_down) => {}
+            Ok(Some(true)) => with_mark += 1,
+            Ok(Some(false)) => foreign = Some(other),
+            Ok(None) => {}
+            Err(error) => undecided = Some(error),
         }
         if with_mark * 2 > count {
             return Ok(None);
         }
     }
     // The mark expires if this machine is paused.
-    if foreign.is_some() && !has_key(known.in_use(), mark).await? {
+    if foreign.is_some() && has_key(known.in_use(), mark).await? != Some(true) {
         return Err(call_error(CallErrorKind::Timeout, "the comparison of the endpoints took too long"));
     }
-    Ok(foreign)
+    undecided.filter(|_| foreign.is_none()).map_or(Ok(foreign), Err)
 }
 
 /// The same for a test, which must change no key: a lease takes the place of the mark. etcd's leader responds to the
@@ -99,17 +100,20 @@ pub(super) async fn write_mark(endpoint: &Endpoint, prefix: &str) -> Result<Stri
     Ok(mark)
 }
 
-async fn has_key(endpoint: &Endpoint, key: &str) -> Result<bool, CallError> {
+/// `None` if the endpoint is down. It fails if the endpoint responds but may hold the token back, as another etcd would.
+async fn has_key(endpoint: &Endpoint, key: &str) -> Result<Option<bool>, CallError> {
     let read = |session: Session| async move {
         session.client().await?.get(key, None).await.map_err(|error| from_client_error(&error))
     };
-    let found = match endpoint.call(ATTEMPT_TIMEOUT, read).await {
-        // A faster endpoint has overtaken this one, but cannot answer for it. One that is down delays only one start.
-        Err(error) if error.kind == CallErrorKind::Timeout && !endpoint.seemed_down.load(Ordering::Relaxed) => {
-            endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await
-        }
-        found => found,
-    };
-    endpoint.seemed_down.store(found.is_err(), Ordering::Relaxed);
-    Ok(!found?.kvs().is_empty())
+    let mut found = endpoint.call(ATTEMPT_TIMEOUT, read).await;
+    let was_checking = endpoint.is_checking_token(ATTEMPT_TIMEOUT);
+    // A faster endpoint has overtaken this one, but cannot answer for it. One that is down delays only one start.
+    if found.as_ref().is_err_and(|error| error.kind == CallErrorKind::Timeout)
+        && !endpoint.seemed_down.load(Ordering::Relaxed)
+    {
+        found = endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await;
+    }
+    let is_down = found.is_err() && !was_checking && !endpoint.is_checking_token(ATTEMPT_TIMEOUT);
+    endpoint.seemed_down.store(is_down, Ordering::Relaxed);
+    if is_down { Ok(None) } else { Ok(Some(!found?.kvs().is_empty())) }
 }
