@@ -221,7 +221,7 @@ async fn when_the_status_is_refused_version_and_alarms_come_from_pages() -> Resu
 mod slow {
     use bellwether::election::RecordSpec;
     use bellwether::ids::Server;
-    use bellwether::stores::contract::{ConditionalWrite, ElectionName, Store as _, WritePurpose};
+    use bellwether::stores::contract::{ConditionalWrite, ElectionName, Records, Store as _, WritePurpose};
     use bellwether::stores::etcd::ConfiguredEtcd;
     use bellwether_core::once::JobName;
     use bellwether_core::records::Unchanged;
@@ -266,6 +266,7 @@ mod slow {
         let mut adapter = Adapter::new(&config, ME)?;
         wait_for_response(&mut adapter).await?;
         let before = logins(&server).await?;
+        ensure!(before > 0, "etcd counts no logins");
         proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1500)));
         // A cut can also interrupt the check of the token.
         for calls in [2, 3] {
@@ -294,26 +295,55 @@ mod slow {
         wait_for_response(&mut adapter).await
     }
 
-    #[tokio::test]
-    async fn a_slow_second_etcd_that_holds_the_token_back_does_not_count_as_down() -> Result<()> {
-        let (used, wiped) = used_and_wiped().await?;
-        let (config, proxy) = two_endpoints(&used)?;
+    fn records_of(config: EtcdConfig) -> Box<dyn Records> {
         let election = ElectionName { namespace: "default".into(), name: "web".into() };
-        let records = ConfiguredEtcd::new(election, lock_key(), config).records();
-        let claim = ConditionalWrite {
+        ConfiguredEtcd::new(election, lock_key(), config).records()
+    }
+
+    /// Claims the first run of a job, which compares the endpoints.
+    async fn claim(records: &dyn Records, job: &str) -> Result<()> {
+        let write = ConditionalWrite {
             unchanged: Unchanged { server: Server::ONLY, version: None },
             content: r#"{"version":1}"#.into(),
             shown: RecordSpec::default(),
             purpose: WritePurpose::Claim,
         };
-        let job = |name| JobName::parse(name).expect("the name is valid");
-        records.replace(&job("first"), &claim).await?;
+        records.replace(&JobName::parse(job).expect("the name is valid"), &write).await?;
+        Ok(())
+    }
+
+    /// A claim on a busy machine can time out.
+    async fn connect(records: &dyn Records) -> Result<()> {
+        support::eventually("a claim", async || Ok(claim(records, "first").await.is_ok())).await
+    }
+
+    #[tokio::test]
+    async fn a_slow_second_etcd_that_holds_the_token_back_does_not_count_as_down() -> Result<()> {
+        let (used, wiped) = used_and_wiped().await?;
+        let (config, proxy) = two_endpoints(&used)?;
+        let records = records_of(config);
+        connect(&*records).await?;
         proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1100)));
         proxy.retarget(wiped.client_address(0).parse()?);
-        support::eventually("the refusal", async || match records.replace(&job("second"), &claim).await {
-            Ok(_) => bail!("the run was claimed in one of two etcds"),
+        // A read over the old connection would fail at once, as if the endpoint were down.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        support::eventually("the refusal", async || match claim(&*records, "second").await {
+            Ok(()) => bail!("the run was claimed in one of two etcds"),
             Err(error) => Ok(error.to_string().contains("more than one etcd cluster")),
         })
         .await
+    }
+
+    #[tokio::test]
+    async fn a_member_that_falls_silent_counts_as_down_while_its_token_is_checked() -> Result<()> {
+        let server = server().await?;
+        let (config, proxy) = two_endpoints(&server)?;
+        let records = records_of(config);
+        connect(&*records).await?;
+        proxy.cut();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        connect(&*records).await?;
+        proxy.set(Direction::ToClient, Flow::Silent);
+        claim(&*records, "second").await
     }
 }

@@ -191,10 +191,14 @@ impl Endpoint {
         self.login.is_some() && kind == CallErrorKind::Unauthenticated
     }
 
-    /// Whether the member responds, and a token that it may hold back is being checked or replaced.
-    pub(super) fn is_checking_token(&self, attempt_timeout: Duration) -> bool {
+    /// Whether the member serves a read without a token within `limit`.
+    pub(super) async fn is_healthy(&self, limit: Duration) -> bool {
+        timeout(limit, self.channel.is_healthy(Duration::ZERO)).await == Ok(true)
+    }
+
+    /// Whether a token that etcd may hold back is being checked or replaced.
+    pub(super) fn is_checking_token(&self) -> bool {
         self.login.as_ref().is_some_and(|login| login.is_checking())
-            && self.channel.in_use().is_some_and(|connection| !is_out_of_order(&connection, attempt_timeout))
     }
 
     pub(super) fn response_time(&self) -> ResponseTime {

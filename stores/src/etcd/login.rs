@@ -121,7 +121,7 @@ impl LoginAttempt {
 }
 
 /// The token counts as held back if two reads without it, one after the other, overtake a read with it. A member that
-/// lags has caught up after the first one. The others are serializable, so they do not wait for the other members.
+/// lags has caught up after the first one. The read with the token is serializable, so it waits for no other member.
 async fn is_usable(connection: &Arc<Connection>, token: Token) -> Result<bool, CallError> {
     let is_accepted = async {
         let read = |token| connection.read_with(token, GetOptions::new().with_serializable());

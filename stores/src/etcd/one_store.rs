@@ -12,7 +12,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
 use super::endpoint::Endpoint;
-use super::error::{call_error, from_client_error};
+use super::error::{call_error, from_client_error, login_pending};
 use super::pool::{ATTEMPT_TIMEOUT, Endpoints, call_at};
 use super::session::Session;
 use crate::election::etcd::{CallError, CallErrorKind};
@@ -31,13 +31,13 @@ pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Re
         reads.push(async move { (other, has_key(other, mark).await) });
     }
     let count = reads.len() + 1;
-    let (mut with_mark, mut foreign, mut undecided) = (1, None, None);
+    let (mut with_mark, mut foreign, mut is_undecided) = (1, None, false);
     while let Some((other, read)) = reads.next().await {
         match read {
             Ok(Some(true)) => with_mark += 1,
             Ok(Some(false)) => foreign = Some(other),
-            Ok(None) => {}
-            Err(error) => undecided = Some(error),
+            Ok(None) => is_undecided = true,
+            Err(_down) => {}
         }
         if with_mark * 2 > count {
             return Ok(None);
@@ -47,7 +47,8 @@ pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Re
     if foreign.is_some() && has_key(known.in_use(), mark).await? != Some(true) {
         return Err(call_error(CallErrorKind::Timeout, "the comparison of the endpoints took too long"));
     }
-    undecided.filter(|_| foreign.is_none()).map_or(Ok(foreign), Err)
+    // The callers stay with the endpoint in use after this error.
+    if foreign.is_none() && is_undecided { Err(login_pending()) } else { Ok(foreign) }
 }
 
 /// The same for a test, which must change no key: a lease takes the place of the mark. etcd's leader responds to the
@@ -100,20 +101,23 @@ pub(super) async fn write_mark(endpoint: &Endpoint, prefix: &str) -> Result<Stri
     Ok(mark)
 }
 
-/// `None` if the endpoint is down. It fails if the endpoint responds but may hold the token back, as another etcd would.
+/// `None` if the endpoint serves reads but may hold the token back, as another etcd would.
 async fn has_key(endpoint: &Endpoint, key: &str) -> Result<Option<bool>, CallError> {
     let read = |session: Session| async move {
-        session.client().await?.get(key, None).await.map_err(|error| from_client_error(&error))
+        let found = session.client().await?.get(key, None).await.map_err(|error| from_client_error(&error))?;
+        Ok(Some(!found.kvs().is_empty()))
     };
-    let mut found = endpoint.call(ATTEMPT_TIMEOUT, read).await;
-    let was_checking = endpoint.is_checking_token(ATTEMPT_TIMEOUT);
-    // A faster endpoint has overtaken this one, but cannot answer for it. One that is down delays only one start.
-    if found.as_ref().is_err_and(|error| error.kind == CallErrorKind::Timeout)
-        && !endpoint.seemed_down.load(Ordering::Relaxed)
-    {
-        found = endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await;
-    }
-    let is_down = found.is_err() && !was_checking && !endpoint.is_checking_token(ATTEMPT_TIMEOUT);
-    endpoint.seemed_down.store(is_down, Ordering::Relaxed);
-    if is_down { Ok(None) } else { Ok(Some(!found?.kvs().is_empty())) }
+    let found = match endpoint.call(ATTEMPT_TIMEOUT, read).await {
+        // A faster endpoint has overtaken this one, but cannot answer for it. One that is down delays only one start.
+        Err(error) if error.kind == CallErrorKind::Timeout && !endpoint.seemed_down.load(Ordering::Relaxed) => {
+            let (limit, was_checking) = (response_limit(ATTEMPT_TIMEOUT), endpoint.is_checking_token());
+            match tokio::join!(endpoint.call_within(ATTEMPT_TIMEOUT, limit, read), endpoint.is_healthy(limit)) {
+                (Err(_), true) if was_checking || endpoint.is_checking_token() => Ok(None),
+                (found, _) => found,
+            }
+        }
+        found => found,
+    };
+    endpoint.seemed_down.store(found.is_err(), Ordering::Relaxed);
+    found
 }
