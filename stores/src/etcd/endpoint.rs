@@ -191,9 +191,11 @@ impl Endpoint {
         self.login.is_some() && kind == CallErrorKind::Unauthenticated
     }
 
-    /// Whether the member serves a read without a token within `limit`.
-    pub(super) async fn is_healthy(&self, limit: Duration) -> bool {
-        timeout(limit, self.channel.is_healthy(Duration::ZERO)).await == Ok(true)
+    /// Whether the member serves a read without a token. One that has long been silent is not waited for.
+    pub(super) async fn is_healthy(&self, attempt_timeout: Duration) -> bool {
+        let connection = self.channel.in_use().filter(|connection| !is_out_of_order(connection, attempt_timeout));
+        let Some(connection) = connection else { return false };
+        timeout(response_limit(attempt_timeout), connection.is_healthy()).await == Ok(true)
     }
 
     /// Whether a token that etcd may hold back is being checked or replaced.

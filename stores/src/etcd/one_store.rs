@@ -107,17 +107,17 @@ async fn has_key(endpoint: &Endpoint, key: &str) -> Result<Option<bool>, CallErr
         let found = session.client().await?.get(key, None).await.map_err(|error| from_client_error(&error))?;
         Ok(Some(!found.kvs().is_empty()))
     };
-    let found = match endpoint.call(ATTEMPT_TIMEOUT, read).await {
-        // A faster endpoint has overtaken this one, but cannot answer for it. One that is down delays only one start.
-        Err(error) if error.kind == CallErrorKind::Timeout && !endpoint.seemed_down.load(Ordering::Relaxed) => {
-            let (limit, was_checking) = (response_limit(ATTEMPT_TIMEOUT), endpoint.is_checking_token());
-            match tokio::join!(endpoint.call_within(ATTEMPT_TIMEOUT, limit, read), endpoint.is_healthy(limit)) {
-                (Err(_), true) if was_checking || endpoint.is_checking_token() => Ok(None),
-                (found, _) => found,
-            }
-        }
-        found => found,
-    };
+    let mut found = endpoint.call(ATTEMPT_TIMEOUT, read).await;
+    let was_checking = endpoint.is_checking_token();
+    // A faster endpoint has overtaken this one, but cannot answer for it. One that is down delays only one start.
+    if found.as_ref().is_err_and(|error| error.kind == CallErrorKind::Timeout)
+        && !endpoint.seemed_down.load(Ordering::Relaxed)
+    {
+        found = endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await;
+    }
+    if found.is_err() && (was_checking || endpoint.is_checking_token()) && endpoint.is_healthy(ATTEMPT_TIMEOUT).await {
+        found = Ok(None);
+    }
     endpoint.seemed_down.store(found.is_err(), Ordering::Relaxed);
     found
 }
