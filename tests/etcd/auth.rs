@@ -225,6 +225,7 @@ mod slow {
     use bellwether::stores::etcd::ConfiguredEtcd;
     use bellwether_core::once::JobName;
     use bellwether_core::records::Unchanged;
+    use etcd_client::GetOptions;
 
     use super::*;
     use crate::harness::lock_key;
@@ -317,6 +318,14 @@ mod slow {
         support::eventually("a claim", async || Ok(claim(records, "first").await.is_ok())).await
     }
 
+    async fn wait_for_refusal(records: &dyn Records) -> Result<()> {
+        support::eventually("the refusal", async || match claim(records, "second").await {
+            Ok(()) => bail!("the run was claimed in one of two etcds"),
+            Err(error) => Ok(error.to_string().contains("more than one etcd cluster")),
+        })
+        .await
+    }
+
     #[tokio::test]
     async fn a_slow_second_etcd_that_holds_the_token_back_does_not_count_as_down() -> Result<()> {
         let (used, wiped) = used_and_wiped().await?;
@@ -325,13 +334,28 @@ mod slow {
         connect(&*records).await?;
         proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1100)));
         proxy.retarget(wiped.client_address(0).parse()?);
-        // A read over the old connection would fail at once, as if the endpoint were down.
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        support::eventually("the refusal", async || match claim(&*records, "second").await {
-            Ok(()) => bail!("the run was claimed in one of two etcds"),
-            Err(error) => Ok(error.to_string().contains("more than one etcd cluster")),
-        })
-        .await
+        wait_for_refusal(&*records).await
+    }
+
+    /// A connection whose server has gone is often reset only by the next request.
+    #[tokio::test]
+    async fn an_endpoint_that_resets_its_old_connection_does_not_count_as_down() -> Result<()> {
+        let (used, wiped) = used_and_wiped().await?;
+        let (config, proxy) = two_endpoints(&used)?;
+        let records = records_of(config);
+        connect(&*records).await?;
+        proxy.set(Direction::ToServer, Flow::Silent);
+        let (mut client, address) = (used.any_client().await?, wiped.client_address(0).parse()?);
+        let (marks, count) = (format!("{LOCK}/once/~"), GetOptions::new().with_prefix().with_count_only());
+        let mut marks = async || anyhow::Ok(client.get(marks.as_str(), Some(count.clone())).await?.count());
+        let before = marks().await?;
+        let reset = async {
+            support::eventually("the comparison", async || Ok(marks().await? > before)).await?;
+            proxy.retarget(address);
+            proxy.heal();
+            Ok(())
+        };
+        tokio::try_join!(wait_for_refusal(&*records), reset).map(drop)
     }
 
     #[tokio::test]
@@ -340,9 +364,10 @@ mod slow {
         let (config, proxy) = two_endpoints(&server)?;
         let records = records_of(config);
         connect(&*records).await?;
+        let accepted = proxy.accepted();
         proxy.cut();
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        connect(&*records).await?;
+        let has_reconnected = async || Ok(claim(&*records, "first").await.is_ok() && proxy.accepted() > accepted);
+        support::eventually("a new connection", has_reconnected).await?;
         proxy.set(Direction::ToClient, Flow::Silent);
         claim(&*records, "second").await
     }

@@ -109,10 +109,9 @@ async fn has_key(endpoint: &Endpoint, key: &str) -> Result<Option<bool>, CallErr
     };
     let mut found = endpoint.call(ATTEMPT_TIMEOUT, read).await;
     let was_checking = endpoint.is_checking_token();
-    // A faster endpoint has overtaken this one, but cannot answer for it. One that is down delays only one start.
-    if found.as_ref().is_err_and(|error| error.kind == CallErrorKind::Timeout)
-        && !endpoint.seemed_down.load(Ordering::Relaxed)
-    {
+    // One failure proves little: a faster endpoint may have overtaken this one, or only the old connection has ended.
+    // An endpoint that is down delays only one start.
+    if found.is_err() && !endpoint.seemed_down.load(Ordering::Relaxed) {
         found = endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await;
     }
     if found.is_err() && (was_checking || endpoint.is_checking_token()) && endpoint.is_healthy(ATTEMPT_TIMEOUT).await {
