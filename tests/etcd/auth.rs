@@ -353,7 +353,8 @@ mod slow {
             support::eventually("the comparison", async || Ok(marks().await? > before)).await?;
             proxy.retarget(address);
             proxy.heal();
-            Ok(())
+            // This claim replaces the token while the first one still waits with the old token.
+            wait_for_refusal(&*records).await
         };
         tokio::try_join!(wait_for_refusal(&*records), reset).map(drop)
     }

@@ -198,9 +198,9 @@ impl Endpoint {
         timeout(response_limit(attempt_timeout), connection.is_healthy()).await == Ok(true)
     }
 
-    /// Whether a token that etcd may hold back is being checked or replaced.
-    pub(super) fn is_checking_token(&self) -> bool {
-        self.login.as_ref().is_some_and(|login| login.is_checking())
+    /// Whether a token that etcd may hold back is being checked or has been. A call may have been sent with it.
+    pub(super) fn has_doubted_token(&self) -> bool {
+        self.login.as_ref().is_some_and(|login| login.has_doubted())
     }
 
     pub(super) fn response_time(&self) -> ResponseTime {

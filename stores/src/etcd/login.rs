@@ -85,8 +85,8 @@ impl Login {
         self.latest().as_ref().is_some_and(|attempt| attempt.result.borrow().is_none())
     }
 
-    pub(super) fn is_checking(&self) -> bool {
-        self.latest().as_ref().is_some_and(|attempt| attempt.doubted.is_some() && attempt.result.borrow().is_none())
+    pub(super) fn has_doubted(&self) -> bool {
+        self.latest().as_ref().is_some_and(|attempt| attempt.doubted.is_some())
     }
 
     /// Forgets a token that etcd has refused, unless another call has replaced it.

@@ -108,13 +108,13 @@ async fn has_key(endpoint: &Endpoint, key: &str) -> Result<Option<bool>, CallErr
         Ok(Some(!found.kvs().is_empty()))
     };
     let mut found = endpoint.call(ATTEMPT_TIMEOUT, read).await;
-    let was_checking = endpoint.is_checking_token();
     // One failure proves little: a faster endpoint may have overtaken this one, or only the old connection has ended.
     // An endpoint that is down delays only one start.
     if found.is_err() && !endpoint.seemed_down.load(Ordering::Relaxed) {
         found = endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await;
     }
-    if found.is_err() && (was_checking || endpoint.is_checking_token()) && endpoint.is_healthy(ATTEMPT_TIMEOUT).await {
+    let has_timed_out = found.as_ref().is_err_and(|error| error.kind == CallErrorKind::Timeout);
+    if has_timed_out && endpoint.has_doubted_token() && endpoint.is_healthy(ATTEMPT_TIMEOUT).await {
         found = Ok(None);
     }
     endpoint.seemed_down.store(found.is_err(), Ordering::Relaxed);
