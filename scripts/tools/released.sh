@@ -2,8 +2,8 @@
 # Builds earlier releases from their commits, for the upgrade tests.
 : "${root:?}"
 
-# 0.5.0.
-readonly latest_release=4625874
+# 0.6.0.
+readonly latest_release=4c098b97
 # 0.3.0, the oldest sidecar that the client libraries support. It refuses all their newer parameters, and moves no leases.
 readonly oldest_release=40be6a8
 # A commit whose test programs in tests/clients/actors use all four calls of the libraries of that release.

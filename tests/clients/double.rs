@@ -87,7 +87,6 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         | Freeze(_) => Grant,
         NewSidecar
         | NewPackage
-        | Unreleased
         | Leads(_)
         | SidecarExits(_)
         | Restart(_)

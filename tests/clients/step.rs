@@ -76,8 +76,6 @@ pub enum Step {
     NewSidecar,
     /// The same for the package, or for its actor.
     NewPackage,
-    /// The row needs what both the sidecar and the package of the latest release lack.
-    Unreleased,
     /// The row needs a language in which a library can notice the exit of its process.
     ExitHooks,
     /// The worker uses its package's double, and there is no sidecar.

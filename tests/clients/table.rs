@@ -79,11 +79,10 @@ scenarios! {
         Leadership, Long: [NewPackage, NewSidecar, Works(A), Waits(B), Cancel(A), Told(A), Cancelled(A), Works(B)];
         Leadership, Short: [NewPackage, NewSidecar, Works(A), Waits(RivalB), Quit(A), Works(RivalB)];
         // The sidecar waits for 5 s before it hands over.
-        Leadership, Long: [NewPackage, NewSidecar, Unreleased, ExitHooks, Works(A), Waits(RivalB), EndAndStay(A),
+        Leadership, Long: [NewPackage, NewSidecar, ExitHooks, Works(A), Waits(RivalB), EndAndStay(A),
             KeepsWaiting(RivalB), KeepsWaiting(RivalB), Quit(A), Works(RivalB)];
-        Leadership, Long: [NewPackage, NewSidecar, Unreleased, ExitHooks, Works(A), Waits(RivalB), End(A), Returns(A),
+        Leadership, Long: [NewPackage, NewSidecar, ExitHooks, Works(A), Waits(RivalB), End(A), Returns(A),
             Works(RivalB)];
-        Leadership, Long: [NewPackage, LatestSidecar, ExitHooks, Works(A), End(A), Returns(A), WarnedOnce(A, "exited")];
     }
     a_job_that_is_stopped_is_no_success {
         Once, Short: [NewPackage, Works(A), Quit(A), JobIs("lost", None)];

@@ -38,15 +38,15 @@ pub struct Row {
 pub type Version = fn(Kind, &[Step]) -> Option<Vec<Step>>;
 
 pub const AS_WRITTEN: Version = |_, steps| Some(steps.to_vec());
-pub const WITH_THE_OLD_SIDECAR: Version = |_, steps| with_the_release(Step::OldSidecar, Step::NewSidecar, steps);
-pub const WITH_THE_OLD_PACKAGE: Version = |_, steps| with_the_release(Step::OldPackage, Step::NewPackage, steps);
-pub const WITH_THE_LATEST_SIDECAR: Version = |_, steps| with_the_release(Step::LatestSidecar, Step::Unreleased, steps);
-pub const WITH_THE_LATEST_PACKAGE: Version = |_, steps| with_the_release(Step::LatestPackage, Step::Unreleased, steps);
+pub const WITH_THE_OLD_SIDECAR: Version = |_, steps| with_the_release(Step::OldSidecar, &[Step::NewSidecar], steps);
+pub const WITH_THE_OLD_PACKAGE: Version = |_, steps| with_the_release(Step::OldPackage, &[Step::NewPackage], steps);
+pub const WITH_THE_LATEST_SIDECAR: Version = |_, steps| with_the_release(Step::LatestSidecar, &[], steps);
+pub const WITH_THE_LATEST_PACKAGE: Version = |_, steps| with_the_release(Step::LatestPackage, &[], steps);
 
 const RELEASES: [Step; 4] = [Step::OldSidecar, Step::OldPackage, Step::LatestSidecar, Step::LatestPackage];
 
-fn with_the_release(old: Step, new: Step, steps: &[Step]) -> Option<Vec<Step>> {
-    let is_left_out = steps.iter().any(|step| *step == new || RELEASES.contains(step));
+fn with_the_release(old: Step, lacking: &[Step], steps: &[Step]) -> Option<Vec<Step>> {
+    let is_left_out = steps.iter().any(|step| lacking.contains(step) || RELEASES.contains(step));
     (!is_left_out).then(|| [&[old], steps].concat())
 }
 
@@ -165,7 +165,7 @@ impl Trial {
     fn step(&mut self, step: Step) -> Result<()> {
         match step {
             // `play` has started etcd, and has chosen the rows.
-            Step::InEtcd | Step::ExitHooks | Step::NewSidecar | Step::NewPackage | Step::Unreleased => {}
+            Step::InEtcd | Step::ExitHooks | Step::NewSidecar | Step::NewPackage => {}
             Step::OldPackage => self.tree = released::oldest_folder().context(released::MISSING)?,
             Step::LatestPackage => self.tree = released::folder().context(released::MISSING)?,
             Step::Double => self.options["double"] = json!("grants"),
