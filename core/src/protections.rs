@@ -20,6 +20,8 @@ pub enum Sabotage {
     NoMargin,
     /// A keep-alive's answer counts without a confirm.
     NoConfirm,
+    /// A confirm is a linearizable read, also if a member of etcd can make such a read stale.
+    ConfirmByRead,
     /// `until` counts from the arrival of the answer instead of from the sending of its request.
     LatestSend,
     /// A keep-alive counts whatever its raft term, that of its confirm and that of its lease.

@@ -3,6 +3,7 @@
 mod auth;
 mod blockers;
 mod calls;
+mod confirm;
 mod delays;
 mod failures;
 mod harness;

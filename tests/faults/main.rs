@@ -23,6 +23,7 @@ mod resume;
 mod rollout;
 mod secured;
 mod shards;
+mod stale_reads;
 mod store;
 mod thaw;
 mod two_stores;

@@ -26,7 +26,8 @@ use crate::ids::{Identity, LeaseId, Revision};
 /// How a version of etcd behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Behaviour {
-    /// Versions before 3.4.31 and 3.5.13: a leader that was replaced still renews and revokes leases.
+    /// Versions before 3.4.31 and 3.5.13: a leader that was replaced still renews and revokes leases, and delayed
+    /// messages can make it serve reads.
     WithStaleLeases,
     /// Newer versions: a leader checks with the majority before it acknowledges a keep-alive or revokes a lease that
     /// has expired by its clock. After a pause it can skip that check.
@@ -66,6 +67,7 @@ impl CandidateCall {
             | Call::ReadSuccessor { .. }
             | Call::Find { .. }
             | Call::ReadLeader(_)
+            | Call::ReadOwnKeys
             | Call::Confirm
             | Call::Revoke { .. }
             | Call::Unregister { .. }

@@ -79,7 +79,7 @@ impl EtcdStore {
         let body = match call {
             Call::Probe => self.probe(),
             Call::Observe { place } => self.observe(place.as_ref()),
-            Call::Confirm => self.confirm(me),
+            Call::ReadOwnKeys | Call::Confirm => self.confirm(me),
             Call::Grant { lease, ttl } => self.grant(*lease, *ttl)?,
             Call::Register { lease, record } => self.register(me, queued.map(|_| identity), *lease, record)?,
             Call::Amend { lease, replaces, record } => self.amend(me, *lease, *replaces, record)?,

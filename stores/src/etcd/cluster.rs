@@ -1,4 +1,5 @@
-//! What the election, the job records, the named locks and the surveys of one process share: settings and logins.
+//! What the election, the job records, the named locks and the surveys of one process share: settings, logins and the
+//! members' versions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use tokio::sync::mpsc;
 
 use super::EtcdConfig;
 use super::channel::Channel;
+use super::confirm::MemberReports;
 use super::connect::Dialler;
 use super::credentials::Credentials;
 use super::endpoint::Endpoint;
@@ -22,6 +24,7 @@ pub(super) struct Cluster {
     pub(super) config: EtcdConfig,
     /// One for each endpoint, or none without a user.
     logins: Vec<Arc<Login>>,
+    members: Arc<MemberReports>,
     surveyed: Arc<AtomicUsize>,
 }
 
@@ -29,7 +32,7 @@ impl Cluster {
     pub(super) fn new(config: EtcdConfig) -> Self {
         let logins =
             config.endpoints.iter().filter_map(|_| config.auth.clone()).map(Login::new).map(Arc::new).collect();
-        Self { config, logins, surveyed: Arc::default() }
+        Self { config, logins, members: Arc::default(), surveyed: Arc::default() }
     }
 
     /// The place of the endpoint that has served the last survey. A new pool begins there, so it needs no further login,
@@ -72,7 +75,7 @@ impl Cluster {
             channels.push(Channel::new(Dialler::new(url, &self.config, tls.clone(), silence_limit)?, listener));
         }
         let endpoint = |(place, url): (usize, &String)| {
-            Arc::new(Endpoint::new(url, &channels[place], &channels, self.logins.get(place).cloned()))
+            Arc::new(Endpoint::new(url, &channels[place], &channels, self.logins.get(place).cloned(), &self.members))
         };
         Ok(urls.map(endpoint).collect())
     }

@@ -8,6 +8,7 @@ use bellwether_core::response_time::{ResponseTime, response_limit};
 use tokio::time::{sleep, timeout};
 
 use super::channel::Channel;
+use super::confirm::MemberReports;
 use super::error::{call_error, connection_replaced, login_pending, no_response};
 use super::login::Login;
 use super::second_tries::{SecondTries, is_out_of_order};
@@ -24,6 +25,7 @@ pub(super) struct Endpoint {
     url: String,
     channel: Arc<Channel>,
     login: Option<Arc<Login>>,
+    members: Arc<MemberReports>,
     second_tries: Arc<SecondTries>,
     was_asked_for_version: AtomicBool,
     /// It has not responded in the last comparison of the endpoints.
@@ -31,11 +33,18 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    pub(super) fn new(url: &str, channel: &Arc<Channel>, all: &[Arc<Channel>], login: Option<Arc<Login>>) -> Self {
+    pub(super) fn new(
+        url: &str,
+        channel: &Arc<Channel>,
+        all: &[Arc<Channel>],
+        login: Option<Arc<Login>>,
+        members: &Arc<MemberReports>,
+    ) -> Self {
         Self {
             url: url.to_owned(),
             channel: Arc::clone(channel),
             login,
+            members: Arc::clone(members),
             second_tries: Arc::new(SecondTries::new(channel, all)),
             was_asked_for_version: AtomicBool::new(false),
             seemed_down: AtomicBool::new(false),
@@ -128,7 +137,8 @@ impl Endpoint {
     fn begin_session(&self, attempt_timeout: Duration) -> Session {
         let (channel, connection) = (Arc::clone(&self.channel), self.channel.connection());
         let login = self.login.as_ref().map(|login| login.attempt(&channel, &connection, attempt_timeout));
-        Session { channel, connection, token: None, login, attempt_timeout, second_tries: None }
+        let members = Arc::clone(&self.members);
+        Session { channel, connection, members, token: None, login, attempt_timeout, second_tries: None }
     }
 
     /// Waits for the connection and the token.

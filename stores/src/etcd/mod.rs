@@ -9,6 +9,7 @@ mod claims;
 mod cluster;
 mod coalescing_stream;
 mod config;
+mod confirm;
 mod connect;
 mod connection;
 mod credentials;

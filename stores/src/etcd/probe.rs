@@ -6,6 +6,7 @@ use futures_util::FutureExt as _;
 use hyper::StatusCode;
 use serde::Deserialize;
 
+use super::confirm::MemberReport;
 use super::endpoint::Endpoint;
 use super::error::{from_client_error, unsupported};
 use super::keep_alive;
@@ -14,7 +15,7 @@ use super::pool::ATTEMPT_TIMEOUT;
 use super::session::Session;
 use super::version::advise_on_version;
 use crate::election::etcd::{Alarms, Body, CallError, CallErrorKind, CallResult, Header, Response, Unsupported};
-use crate::ids::LeaseId;
+use crate::ids::{LeaseId, MemberId};
 
 /// Requests the status. Some versions show it only to the root role (3.4.42 to 3.4.45, 3.5.28 to 3.5.31, 3.6.0 to
 /// 3.6.11). For these, version and alarms come from the pages that etcd serves over HTTP to every user.
@@ -26,17 +27,28 @@ pub(super) async fn probe(session: &Session) -> CallResult {
             status => status.map(Some),
         }
     };
-    // Both take one round trip together. If both fail, the status has the better explanation.
-    let (status, checked) = tokio::try_join!(status, check_server(session).map(Ok))?;
+    // All take one round trip together. If several fail, the status has the best explanation.
+    let (status, checked, members) = tokio::try_join!(status, check_server(session).map(Ok), members(session).map(Ok))?;
     checked?;
     let Some(status) = status else {
         let (header, body) = tokio::try_join!(check_can_hold_locks(session), pages(session).map(Ok))?;
         return Ok(Response { header, body });
     };
-    let version = Some(status.version().to_owned());
+    let (header, version) = (header(status.header())?, status.version().to_owned());
+    if let Some(members) = members {
+        session
+            .members
+            .note(&session.connection, MemberReport { id: header.member, version: version.clone(), members });
+    }
     // An alarm is listed as `memberID:… alarm:NOSPACE`.
     let alarms = alarms(&status.errors().join(" "));
-    Ok(Response { header: header(status.header())?, body: Body::Probed { version, alarms } })
+    Ok(Response { header, body: Body::Probed { version: Some(version), alarms } })
+}
+
+/// `None` if the server does not list the members for this user. The election works without them.
+async fn members(session: &Session) -> Option<Vec<MemberId>> {
+    let list = session.client().await.ok()?.member_list().await.ok()?;
+    Some(list.members().iter().map(|member| MemberId(member.id())).collect())
 }
 
 /// Logs the election's advice on the version, for a process without an election. It does not ask again after a

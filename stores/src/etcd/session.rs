@@ -11,6 +11,7 @@ use tonic::body::Body;
 use tower::service_fn;
 
 use super::channel::Channel;
+use super::confirm::MemberReports;
 use super::connection::{Connection, PING_ATTEMPT_TIMEOUT, Service, client_of};
 use super::error::{TransportFailure, call_error};
 use super::login::LoginAttempt;
@@ -21,6 +22,7 @@ use crate::election::etcd::{CallError, CallErrorKind};
 pub(super) struct Session {
     pub(super) channel: Arc<Channel>,
     pub(super) connection: Arc<Connection>,
+    pub(super) members: Arc<MemberReports>,
     pub(super) token: Option<HeaderValue>,
     /// Where the token is from.
     pub(super) login: Option<Arc<LoginAttempt>>,

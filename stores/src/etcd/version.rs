@@ -24,10 +24,15 @@ pub(super) fn known_problem(version: &str) -> Option<String> {
         Advice::Fine | Advice::StatusNeedsRoot | Advice::Unknown => None,
         Advice::EndOfLife => Some(format!("etcd 3.4 has reached its end of life; {RECOMMENDED} is recommended")),
         Advice::StaleReads => Some(format!(
-            "this etcd can answer a read with old data while its members elect a leader (etcd issue 20418), and a \
-             process can then believe that it still holds a lock that it has lost; upgrade to {RECOMMENDED}"
+            "this etcd can serve stale reads (etcd issue 20418), so each renewal is confirmed with a write to its log, \
+             and a disk that stalls for seconds leaves nobody leading; {RECOMMENDED} needs no such writes"
         )),
     }
+}
+
+/// Whether the linearizable reads of this version are never stale.
+pub(super) fn has_fresh_reads(version: &str) -> bool {
+    !matches!(Advice::on(version), Advice::StaleReads | Advice::Unknown)
 }
 
 /// The worst known problem of a version.

@@ -20,13 +20,13 @@ pub async fn a_follower_forwards_keep_alives(etcd: &mut impl TestedEtcd, trace: 
     trace.call(etcd, "web-0", follower, grant(LEASE, 3)).await?.ok();
     trace.call(etcd, "web-0", follower, claim(LEASE)).await?.ok();
     let third = other_than(&[leader, follower]);
-    trace.call(etcd, "web-2", third, Call::Confirm).await?.ok();
+    trace.call(etcd, "web-2", third, Call::ReadOwnKeys).await?.ok();
     let watched = trace.open_lock_watch(etcd, third, base).await?;
     for _ in 0..5 {
         trace.log_keep_alive(etcd, follower, LEASE).await?;
         etcd.rest(Duration::from_secs(1)).await?;
     }
-    trace.call(etcd, "web-1", leader, Call::Confirm).await?.ok();
+    trace.call(etcd, "web-1", leader, Call::ReadOwnKeys).await?.ok();
     trace.log_keep_alive(etcd, follower, OTHER).await?;
     // The lease lasts for 3 s after its last renewal.
     trace.log_watch(etcd, watched, Duration::from_secs(4)).await?;
@@ -61,7 +61,7 @@ pub async fn a_new_etcd_leader_extends_every_lease(etcd: &mut impl TestedEtcd, t
     let words = heard.map(|heard| trace.heard(&heard)).transpose()?;
     trace.add_line(format!("another leads {}, {words:?}", next != leader));
     trace.add_line(format!("not before {}, outlasted its own lifetime {}", gone >= earliest, elected < gone));
-    trace.call(etcd, "web-0", next, Call::Confirm).await?.ok();
+    trace.call(etcd, "web-0", next, Call::ReadOwnKeys).await?.ok();
     Ok(())
 }
 
@@ -77,13 +77,13 @@ pub async fn a_member_without_a_majority_answers_nothing(etcd: &mut impl TestedE
     for member in &others {
         etcd.kill(*member).await?;
     }
-    let sent = etcd.send("web-1", alone, ANSWER_TIMEOUT, Call::Confirm).await?;
+    let sent = etcd.send("web-1", alone, ANSWER_TIMEOUT, Call::ReadOwnKeys).await?;
     let ended = etcd.heard(watch, Duration::from_secs(10)).await?;
     let words = ended.map(|heard| trace.heard(&heard)).transpose()?;
     trace.add_line(format!("the watch: {words:?}"));
     let kind = etcd.outcome(sent).await?.map(|_| ()).map_err(|error| error.kind);
     trace.add_line(format!("a read that waits: {kind:?}"));
-    for call in [Call::Probe, Call::Confirm, claim(LEASE), grant(OTHER, LONG)] {
+    for call in [Call::Probe, Call::ReadOwnKeys, claim(LEASE), grant(OTHER, LONG)] {
         trace.call(etcd, "web-0", alone, call).await?.ok();
     }
     let refused = etcd.keep_alive(alone, ANSWER_TIMEOUT, LEASE).await?.map(|_| ()).map_err(|error| error.kind);
@@ -94,7 +94,7 @@ pub async fn a_member_without_a_majority_answers_nothing(etcd: &mut impl TestedE
         etcd.restart(member).await?;
     }
     etcd.leader().await?;
-    let read = expect_answer(etcd, "web-0", alone, Call::Confirm).await?;
+    let read = expect_answer(etcd, "web-0", alone, Call::ReadOwnKeys).await?;
     trace.add_line(format!("back: {}", matches!(read.body, Body::Confirmed { lock: Some(_), .. })));
     trace.log_keep_alive(etcd, alone, LEASE).await?;
     Ok(())
@@ -119,7 +119,7 @@ pub async fn a_stopped_leader_is_replaced_and_learns_of_it(
     etcd.continue_process(old).await?;
     etcd.rest(Duration::from_secs(3)).await?;
     trace.log_keep_alive(etcd, old, LEASE).await?;
-    trace.call(etcd, "web-0", old, Call::Confirm).await?.ok();
+    trace.call(etcd, "web-0", old, Call::ReadOwnKeys).await?.ok();
     Ok(())
 }
 

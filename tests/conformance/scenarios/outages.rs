@@ -35,7 +35,7 @@ pub async fn a_claim_whose_member_was_killed_is_settled_by_repeating_it(
     trace.add_line(format!("{:?}", unanswered.map(|_| "answered")));
     etcd.restart(0).await?;
     settles(etcd, trace).await?;
-    let answer = ask(etcd, "web-0", 0, Call::Confirm).await?;
+    let answer = ask(etcd, "web-0", 0, Call::ReadOwnKeys).await?;
     trace.add_line(format!("written once: {}", answer.is_ok_and(|answer| answer.header.revision.0 == base.0 + 1)));
     Ok(())
 }
@@ -53,7 +53,7 @@ pub async fn a_claim_whose_member_was_stopped_is_settled_by_repeating_it(
     trace.add_line(format!("stopped: {}", outcome == Err(CallErrorKind::Timeout)));
     etcd.continue_process(0).await?;
     settles(etcd, trace).await?;
-    let answer = ask(etcd, "web-0", 0, Call::Confirm).await?;
+    let answer = ask(etcd, "web-0", 0, Call::ReadOwnKeys).await?;
     trace.add_line(format!("written once: {}", answer.is_ok_and(|answer| answer.header.revision.0 == base.0 + 1)));
     Ok(())
 }
@@ -63,7 +63,7 @@ pub async fn a_wiped_store_starts_empty_and_keeps_its_ids(etcd: &mut impl Tested
     expect_answer(etcd, "web-0", 0, grant(LEASE, LONG)).await?;
     let before = expect_answer(etcd, "web-0", 0, claim(LEASE)).await?;
     etcd.wipe().await?;
-    let after = expect_answer(etcd, "web-0", 0, Call::Confirm).await?;
+    let after = expect_answer(etcd, "web-0", 0, Call::ReadOwnKeys).await?;
     trace.add_line(format!(
         "free {}, same cluster {}, same member {}, as in the beginning {}",
         matches!(after.body, Body::Confirmed { lock: None, .. }),

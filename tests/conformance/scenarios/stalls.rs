@@ -39,7 +39,7 @@ pub async fn the_version_decides_whether_a_stalled_leader_answers_keep_alives(
         let renewed = etcd.keep_alive(member, ANSWER_TIMEOUT, LEASE).await?;
         trace.add_line(format!("keep-alive: {:?}", renewed.map(|(_, seconds)| seconds).map_err(|error| error.kind)));
     }
-    let sent = etcd.send("web-0", old, ANSWER_TIMEOUT, Call::Confirm).await?;
+    let sent = etcd.send("web-0", old, ANSWER_TIMEOUT, Call::ReadOwnKeys).await?;
     let read = etcd.outcome(sent).await?;
     trace.add_line(format!("read at the old one: {:?}", read.map(|_| ()).map_err(|error| error.kind)));
     etcd.end_stall(old).await?;
@@ -61,14 +61,14 @@ pub async fn the_version_decides_whether_a_leader_revokes_a_renewed_lease_after_
         trace.add_line(format!("{:?}", renewed.map_err(|error| error.kind)));
         etcd.rest(Duration::from_millis(700)).await?;
     }
-    let lock = expect_answer(etcd, "web-0", next, Call::Confirm).await?;
+    let lock = expect_answer(etcd, "web-0", next, Call::ReadOwnKeys).await?;
     trace.add_line(format!("held {}", matches!(lock.body, Body::Confirmed { lock: Some(_), .. })));
     etcd.end_stall(old).await?;
     for _ in 0..2 {
         etcd.keep_alive(next, ANSWER_TIMEOUT, LEASE).await?.ok();
         etcd.rest(Duration::from_secs(1)).await?;
     }
-    let lock = expect_answer(etcd, "web-0", next, Call::Confirm).await?;
+    let lock = expect_answer(etcd, "web-0", next, Call::ReadOwnKeys).await?;
     trace.add_line(format!("held after the thaw {}", matches!(lock.body, Body::Confirmed { lock: Some(_), .. })));
     let other = etcd.keep_alive(next, ANSWER_TIMEOUT, LeaseId(1)).await?.map(|(_, seconds)| seconds);
     trace.add_line(format!("one that never was {:?}", other.map_err(|error| error.kind)));

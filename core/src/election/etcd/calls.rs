@@ -224,7 +224,10 @@ pub enum Call {
         /// The epoch whose terms could repeat in this store.
         epoch: Epoch,
     },
-    /// Confirm a keep-alive: read the lock key, this candidate's key and the blockers in one transaction.
+    /// Read the lock key, this candidate's key and the blockers in one transaction.
+    ReadOwnKeys,
+    /// Confirm a keep-alive: the same reads, but they must never be stale, as linearizable reads can be in some versions
+    /// of etcd. The adapter sends the transaction through raft unless it knows that no member has such a version.
     Confirm,
     /// Release the lock: delete the lock key if it has this `create_revision` and this lease. The revision alone is not
     /// enough, because a wiped store can give the same revision to another candidate's key. The `held` key is deleted
@@ -271,7 +274,7 @@ impl Call {
             Self::ReadLeader(_) => Operation::ReadLeader,
             Self::ReleaseFor { .. } => Operation::ReleaseFor,
             Self::MarkReset { .. } => Operation::MarkReset,
-            Self::Confirm => Operation::Confirm,
+            Self::ReadOwnKeys | Self::Confirm => Operation::Confirm,
             Self::DeleteLock { .. } => Operation::DeleteLock,
             Self::DeleteHeld(_) => Operation::DeleteHeld,
             Self::Revoke { .. } => Operation::Revoke,
@@ -302,6 +305,7 @@ impl Call {
             | Self::ReadLeader(_)
             | Self::ReleaseFor { .. }
             | Self::MarkReset { .. }
+            | Self::ReadOwnKeys
             | Self::Confirm
             | Self::DeleteLock { .. }
             | Self::DeleteHeld(_)
@@ -352,7 +356,7 @@ pub enum Operation {
     ReleaseFor,
     /// [`Call::MarkReset`]
     MarkReset,
-    /// [`Call::Confirm`]
+    /// [`Call::Confirm`] and [`Call::ReadOwnKeys`]
     Confirm,
     /// [`Call::DeleteLock`]
     DeleteLock,

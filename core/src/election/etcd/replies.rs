@@ -195,7 +195,7 @@ pub enum Body {
     Found(Vec<CandidateKey>),
     /// The response to `MarkReset`.
     Marked,
-    /// The response to `Confirm`.
+    /// The response to `Confirm` and to `ReadOwnKeys`.
     Confirmed {
         /// The lock key, if it exists.
         lock: Option<LockKey>,

@@ -2,8 +2,8 @@
 //!
 //! For a standby, a renewal is a keep-alive to which etcd responds with TTL > 0. That is not enough for a leader: an
 //! etcd leader with a stalled disk goes on acknowledging keep-alives after it has been replaced, and a lease can
-//! outlive the lock key. So a leader *confirms* each keep-alive with a linearizable read, which it sends after the
-//! keep-alive's response. The deadline is extended only if all of this holds:
+//! outlive the lock key. So a leader *confirms* each keep-alive with a read that is never stale ([`Call::Confirm`]),
+//! which it sends after the keep-alive's response. The deadline is extended only if all of this holds:
 //!
 //! * The read shows the lock key of this term, unchanged and attached to this lease (`on_confirmed`).
 //! * The read and the keep-alive have the same raft term (`on_confirmed`).

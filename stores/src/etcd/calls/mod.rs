@@ -15,9 +15,11 @@ use self::deputy::{appoint, release_for};
 use self::leases::{grant, revoke};
 use self::line::{amend, register};
 pub(super) use self::reads::observe;
-use self::reads::{confirm, find, read_successor};
+use self::reads::{find, read_own_keys, read_successor};
 use self::term::{announce, claim, delete_lock, hold, mark_reset, move_keys, resume};
+pub(super) use self::txn::first_keys;
 use self::txn::{created_at, gone, linearizable};
+use super::confirm::{ReadPath, confirm};
 use super::endpoint::Endpoint;
 use super::error::from_client_error;
 use super::held::HeldOps;
@@ -73,7 +75,8 @@ async fn dispatch(session: Session, keys: &ElectionKeys, request: &Request) -> C
             release_for(client, keys, leader, *lease, [*token, *version]).await
         }
         Call::MarkReset { epoch } => mark_reset(client, keys, *epoch).await,
-        Call::Confirm => confirm(client, keys, request.queued).await,
+        Call::ReadOwnKeys => read_own_keys(client, keys, request.queued, ReadPath::ReadIndex).await,
+        Call::Confirm => confirm(&session, |path| read_own_keys(client.clone(), keys, request.queued, path)).await,
         Call::DeleteLock { create_revision, lease, leaves_line } => {
             delete_lock(client, keys, request.queued, *create_revision, *lease, *leaves_line).await
         }

@@ -6,6 +6,7 @@ use super::txn::{created_at, lock_and_candidate};
 use crate::election::etcd::{
     Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, CallResult, FRONT_SIZE, Place, Response, WatchTarget,
 };
+use crate::etcd::confirm::ReadPath;
 use crate::etcd::error::{from_client_error, missing_in_response};
 use crate::etcd::held::HeldOps;
 use crate::etcd::keys::{ElectionKeys, header, parse_announcement};
@@ -89,11 +90,15 @@ pub(super) async fn find(mut client: Client, keys: &ElectionKeys, only: Option<I
     Ok(Response { header: header(read.header())?, body: Body::Found(found) })
 }
 
-/// Reads both keys in one transaction, so that both have the same revision. A transaction that only reads is
-/// linearizable.
-pub(super) async fn confirm(mut client: Client, keys: &ElectionKeys, queued: Option<LeaseId>) -> CallResult {
+/// Reads both keys in one transaction, so that both have the same revision.
+pub(super) async fn read_own_keys(
+    mut client: Client,
+    keys: &ElectionKeys,
+    queued: Option<LeaseId>,
+    path: ReadPath,
+) -> CallResult {
     let reads = vec![keys.read_lock(), TxnOp::get(keys.my_candidate(queued), None)];
-    let txn = |blockers, _: Option<HeldOps<'_>>| Txn::new().and_then([reads.clone(), blockers].concat());
+    let txn = |blockers, _: Option<HeldOps<'_>>| path.txn([reads.clone(), blockers].concat());
     let (response, blockers) = keys.held.read_with(&mut client, &keys.blockers, txn).await?;
     keys.blockers.warn_of_restriction();
     keys.held.warn_if_unusable();

@@ -9,6 +9,8 @@ use super::Outcome;
 use super::keys::{ClaimKeys, version};
 use crate::election::etcd::{CallError, CallErrorKind, Unsupported};
 use crate::etcd::blockers::sees_other_candidates;
+use crate::etcd::calls::first_keys;
+use crate::etcd::confirm::{self, ReadPath};
 use crate::etcd::error::{from_client_error, is_lease_exists, unsupported};
 use crate::etcd::keep_alive::renew_once;
 use crate::etcd::keys::header;
@@ -39,7 +41,7 @@ impl Opening<'_> {
     pub(super) async fn run(&self, link: &Session, known: &Endpoints) -> Result<Outcome, CallError> {
         let Some(former) = self.former else { return self.open_checked(link, known).await };
         // The checks are for a process that holds nothing. They must not cost a holder its locks, nor delay their move.
-        let Answer::Alive(raft_term) = confirm(link, self.keys, former).await? else {
+        let (raft_term, true) = read_key(link, self.keys, former, ReadPath::ReadIndex).await? else {
             return Ok(Ok(Answer::NoSession));
         };
         let granted_in = self.grant(link, raft_term).await?;
@@ -50,7 +52,7 @@ impl Opening<'_> {
     /// a key of the other layout for a candidate.
     async fn open_checked(&self, link: &Session, known: &Endpoints) -> Result<Outcome, CallError> {
         known.prepare_others();
-        let grant = async { self.grant(link, read_key(link, self.keys, self.id).await?.0).await };
+        let grant = async { self.grant(link, read_key(link, self.keys, self.id, ReadPath::ReadIndex).await?.0).await };
         let version = OptionFuture::from(self.unchecked.map(|_| check_version(known.in_use())));
         let (server, layout, granted_in, _) = tokio::join!(check_server(link), self.wrong_layout(link), grant, version);
         server?;
@@ -135,14 +137,21 @@ pub(super) async fn keep_alive(link: &Session, id: SessionId) -> Result<Answer, 
 }
 
 pub(super) async fn confirm(link: &Session, keys: &ClaimKeys, id: SessionId) -> Result<Answer, CallError> {
-    let (raft_term, exists) = read_key(link, keys, id).await?;
+    let (raft_term, exists) = confirm::confirm(link, |path| read_key(link, keys, id, path)).await?;
     Ok(if exists { Answer::Alive(raft_term) } else { Answer::Conflict })
 }
 
 /// Returns the raft term of a linearizable read, and whether the session exists.
-async fn read_key(link: &Session, keys: &ClaimKeys, id: SessionId) -> Result<(RaftTerm, bool), CallError> {
-    let found = link.client().await?.get(keys.session(id), None).await.map_err(|error| from_client_error(&error))?;
-    Ok((header(found.header())?.raft_term, found.kvs().iter().any(|kv| kv.lease() == id.0)))
+async fn read_key(
+    link: &Session,
+    keys: &ClaimKeys,
+    id: SessionId,
+    path: ReadPath,
+) -> Result<(RaftTerm, bool), CallError> {
+    let read = path.txn(vec![TxnOp::get(keys.session(id), None)]);
+    let found = link.client().await?.txn(read).await.map_err(|error| from_client_error(&error))?;
+    let exists = first_keys(&found).flatten().any(|kv| kv.lease() == id.0);
+    Ok((header(found.header())?.raft_term, exists))
 }
 
 pub(super) async fn end(link: &Session, id: SessionId) -> Result<Answer, CallError> {

@@ -93,7 +93,7 @@ impl ModelledCluster {
         let (follows, leads) = (me.role == RaftRole::Follower, me.role == RaftRole::Leader);
         let unheard = moving && follows && self.reachable_leader(member).is_none();
         self.set_timer(member, Timer::Election, unheard, (timeout, 2 * timeout));
-        let alone = moving && leads && !self.has_majority(member);
+        let alone = moving && leads && !self.has_majority(member) && !self.members[member].hears_old_heartbeats;
         self.set_timer(member, Timer::Quorum, alone, (timeout, 2 * timeout));
         if self.leads_a_majority(member) {
             self.note_renewals(member);
@@ -242,6 +242,7 @@ impl ModelledCluster {
         let me = &mut self.members[member];
         me.timers.retain(|timer, _| *timer == Timer::Leaderless);
         me.must_check_quorum = false;
+        me.hears_old_heartbeats = false;
         if me.role == RaftRole::Leader {
             me.role = RaftRole::Follower;
             self.demote(member);

@@ -93,6 +93,7 @@ impl ModelledCluster {
     /// Cuts a member off from all others, both ways, or joins it to them again.
     pub fn isolate(&mut self, now: u64, member: usize, cut: bool) {
         self.advance(now);
+        self.members[member].hears_old_heartbeats &= cut;
         for other in (0..self.members.len()).filter(|other| *other != member) {
             for pair in [(member, other), (other, member)] {
                 if cut {
@@ -103,6 +104,15 @@ impl ModelledCluster {
             }
         }
         self.update_timers();
+    }
+
+    /// Cuts a member off until it is joined to the others again. If it leads and is an old server, it goes on serving
+    /// linearizable reads (etcd issue 20418). A real one does so only between pauses, and for a few reads.
+    pub fn isolate_with_stale_reads(&mut self, now: u64, member: usize) {
+        self.advance(now);
+        let is_old = self.options.behaviour == Behaviour::WithStaleLeases;
+        self.members[member].hears_old_heartbeats = is_old && self.leads_a_majority(member);
+        self.isolate(now, member, true);
     }
 
     /// From now on this member applies committed entries later than the others, by `lag` nanoseconds. The leader does

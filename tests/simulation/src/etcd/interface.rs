@@ -34,7 +34,7 @@ pub enum LeaseExtension {
     /// All leases start again with their whole TTL plus one election timeout: etcd's default.
     Full,
     /// Leases continue from their last renewal, which is stricter than real lease checkpoints. Only the lease of a claim
-    /// that the new leader commits for its predecessor starts again.
+    /// or a confirm that the new leader commits for its predecessor starts again.
     Checkpointed,
 }
 
@@ -57,6 +57,8 @@ pub enum ClientRequest {
     },
     /// One read or transaction of named locks.
     Claims(locks::Call),
+    /// The linearizable read that precedes the grant of a session's lease.
+    ReadClaims(locks::Call),
     /// A watch of the claims, from now on. It is created and ended like any other.
     WatchClaims,
 }

@@ -106,6 +106,8 @@ pub(super) struct MemberState {
     /// Leads, but has been stopped and has not ticked since. A current server checks with the majority before it acts
     /// on a lease.
     pub(super) must_check_quorum: bool,
+    /// Leads and is cut off, but takes delayed responses to its earlier heartbeats for the support of a majority.
+    pub(super) hears_old_heartbeats: bool,
     pub(super) role: RaftRole,
     /// The latest raft term that it knows.
     pub(super) term: u64,
@@ -148,6 +150,7 @@ impl MemberState {
             disk: DiskState::Works,
             removed: false,
             must_check_quorum: false,
+            hears_old_heartbeats: false,
             role: RaftRole::Follower,
             term: 0,
             lead: None,
@@ -207,6 +210,7 @@ impl MemberState {
             self.disk = DiskState::Stalls;
         }
         self.must_check_quorum = false;
+        self.hears_old_heartbeats = false;
         self.role = RaftRole::Follower;
         self.lead = None;
         self.storing = self.stored;

@@ -2,7 +2,8 @@
 
 use bellwether_core::election::etcd::Call;
 use bellwether_core::ids::{LeaseId, Revision};
-use bellwether_core::locks::WatchReport;
+use bellwether_core::locks::ExpiryOperation::Confirm;
+use bellwether_core::locks::{self, Operation, WatchReport};
 use bellwether_core::model::{CandidateCall, OperatorAction, StoreRefusal};
 
 use super::agenda::ClusterStep;
@@ -136,11 +137,9 @@ impl ModelledCluster {
         if let LogCommand::Call(CandidateCall { call: Call::Grant { lease, .. }, .. }) = command {
             self.granted_in.entry(*lease).or_insert(entry.term);
         }
-        // Every real leader starts a renewed lease again, and a claim of an earlier raft term relies on that.
-        if let LogCommand::Call(CandidateCall { call: Call::Claim { lease, .. }, .. }) = command
-            && entry.term < self.term
-        {
-            self.checkpoints.entry(*lease).and_modify(|renewed| *renewed = self.now);
+        // Every real leader starts a renewed lease again, and a confirm of an earlier raft term relies on that.
+        if let Some(lease) = self.confirmed_lease(command).filter(|_| entry.term < self.term) {
+            self.checkpoints.entry(lease).and_modify(|renewed| *renewed = self.now);
         }
         let is_hold = matches!(command, LogCommand::Call(CandidateCall { call: Call::Hold { .. }, .. }));
         let new_held = self.truth.blockers.held.filter(|_| is_hold && tokens_before[1].is_none());
@@ -157,6 +156,16 @@ impl ModelledCluster {
                 exposed,
                 protected,
             });
+        }
+    }
+
+    /// The lease whose keep-alive this command may confirm.
+    fn confirmed_lease(&self, command: &LogCommand) -> Option<LeaseId> {
+        match command {
+            LogCommand::Call(CandidateCall { call: Call::Claim { lease, .. }, .. }) => Some(*lease),
+            LogCommand::Call(CandidateCall { call: Call::Confirm, .. }) => self.truth.lock.as_ref()?.lease,
+            LogCommand::Claims(_, locks::Call { operation: Operation::Expiry(Confirm(id)), .. }) => Some(LeaseId(id.0)),
+            _ => None,
         }
     }
 

@@ -4,7 +4,8 @@ use bellwether_core::election::etcd::{Body, Call, CallError, CallErrorKind, Head
 use bellwether_core::ids::RaftTerm;
 use bellwether_core::locks::ExpiryOperation::Confirm;
 use bellwether_core::locks::Operation;
-use bellwether_core::model::{CandidateCall, StoreRefusal};
+use bellwether_core::model::{Behaviour, CandidateCall, StoreRefusal};
+use bellwether_core::protections::Sabotage;
 
 use super::agenda::ClusterStep;
 use super::log::{Applied, LogCommand, Origin, Proposal};
@@ -21,13 +22,16 @@ impl ModelledCluster {
             ClientRequest::KeepAlive { lease } => self.handle_keep_alive(member, ticket, lease),
             ClientRequest::WatchClaims => self.watch_claims(member, ticket),
             // Every request says that it requires a leader.
-            ClientRequest::Call { .. } | ClientRequest::Claims(_) if self.members[member].lead.is_none() => {
+            ClientRequest::Call { .. } | ClientRequest::Claims(_) | ClientRequest::ReadClaims(_)
+                if self.members[member].lead.is_none() =>
+            {
                 self.answer(ticket, Err(error(CallErrorKind::Unavailable, "etcdserver: no leader")));
             }
             ClientRequest::Call { identity, queued, call } => {
                 self.handle_call(member, ticket, CandidateCall { identity, queued, call });
             }
-            ClientRequest::Claims(call) if only_reads(&call.operation) => {
+            ClientRequest::ReadClaims(call) => self.read(member, ticket, ReadTarget::Claims(call)),
+            ClientRequest::Claims(call) if self.only_reads(&call.operation) => {
                 self.read(member, ticket, ReadTarget::Claims(call));
             }
             ClientRequest::Claims(call) => self.write(member, ticket, LogCommand::Claims(ticket, call)),
@@ -38,9 +42,23 @@ impl ModelledCluster {
         match call.call {
             // It answers with what this member knows, even if it is cut off from the majority.
             Call::Probe => self.answer_read(member, ticket, &ReadTarget::Call(call)),
-            Call::Observe { .. } | Call::Confirm => self.read(member, ticket, ReadTarget::Call(call)),
+            Call::Confirm if self.confirms_by_read() => self.read(member, ticket, ReadTarget::Call(call)),
+            Call::Observe { .. } | Call::ReadOwnKeys => self.read(member, ticket, ReadTarget::Call(call)),
             Call::Revoke { lease } => self.write(member, ticket, LogCommand::Revoke { lease, stale: false }),
             _ => self.write(member, ticket, LogCommand::Call(call)),
+        }
+    }
+
+    /// The adapter sends a confirm through the log, unless it knows that no member serves stale reads.
+    fn confirms_by_read(&self) -> bool {
+        self.options.behaviour == Behaviour::Current || Sabotage::ConfirmByRead.is_on()
+    }
+
+    fn only_reads(&self, operation: &Operation) -> bool {
+        match operation {
+            Operation::Expiry(Confirm(_)) => self.confirms_by_read(),
+            Operation::Read { .. } | Operation::ListOwn(_) | Operation::ListClaims(_) | Operation::ListSpace(_) => true,
+            _ => false,
         }
     }
 
@@ -160,7 +178,8 @@ impl ModelledCluster {
     }
 
     pub(super) fn read_confirmed(&mut self, (leader, term): (usize, u64), asker: usize, read: u64, index: u64) {
-        if self.members[leader].term != term || !self.leads_a_majority(leader) {
+        let me = &self.members[leader];
+        if me.term != term || !(me.hears_old_heartbeats || self.leads_a_majority(leader)) {
             return;
         }
         if asker == leader {
@@ -225,17 +244,6 @@ impl ModelledCluster {
             Err(error) => self.answer(ticket, Err(error)),
         }
     }
-}
-
-const fn only_reads(operation: &Operation) -> bool {
-    matches!(
-        operation,
-        Operation::Read { .. }
-            | Operation::ListOwn(_)
-            | Operation::ListClaims(_)
-            | Operation::ListSpace(_)
-            | Operation::Expiry(Confirm(_))
-    )
 }
 
 fn no_space() -> CallError {

@@ -51,9 +51,6 @@ impl EtcdWorld {
     /// Records what the candidate learns from etcd in the turn that begins.
     pub(super) fn record_input(&mut self, node: usize, event: Option<&EtcdEvent>) {
         let (it, adapter) = (&mut self.nodes[node], &mut self.store.adapters[node]);
-        for beside in adapter.parallel_confirms.values_mut() {
-            beside.is_due = matches!(event, Some(EtcdEvent::KeepAliveResponded { .. }));
-        }
         // If a deadline is handled first, this may close the watch. Then its change is not read any more.
         if let Some(EtcdEvent::WatchChanged { watch, change, .. }) = event
             && adapter.watches.get(watch).is_some_and(|open| open.on_lock)

@@ -12,8 +12,6 @@ use crate::etcd::ClientRequest;
 /// A confirming read that was sent together with its keep-alive.
 #[derive(Clone, Debug)]
 pub(super) struct ParallelConfirm {
-    /// Whether this turn handles the answer to a keep-alive. In other turns, a confirm is the check of an endpoint.
-    pub(super) is_due: bool,
     number: u64,
     answer: Option<Result<Response, CallError>>,
     wanted_as: Option<OpId>,
@@ -29,7 +27,7 @@ impl EtcdWorld {
         let ticket = self.register_request(node, member, PendingRequest::ParallelConfirm(number), cargo);
         let delay = self.store.network.delay(self.now, node, member, Direction::To);
         self.after(delay, EtcdWorldEvent::Reaches(ticket));
-        let confirm = ParallelConfirm { is_due: false, number, answer: None, wanted_as: None };
+        let confirm = ParallelConfirm { number, answer: None, wanted_as: None };
         self.store.adapters[node].parallel_confirms.insert(member, confirm);
     }
 
@@ -37,7 +35,7 @@ impl EtcdWorld {
     pub(super) fn answer_from_parallel_confirm(&mut self, node: usize, member: usize, op: OpId) -> bool {
         let life = self.nodes[node].life;
         let confirms = &mut self.store.adapters[node].parallel_confirms;
-        let Some(beside) = confirms.get_mut(&member).filter(|beside| beside.is_due) else {
+        let Some(beside) = confirms.get_mut(&member) else {
             return false;
         };
         match beside.answer.take() {

@@ -18,7 +18,8 @@ use crate::etcd::{ClaimsWrite, ClientRequest, ClusterOutput, OperatorAction, Tic
 use crate::random::SeededRandom;
 
 fn request_of(Sent { call, step, .. }: &Sent) -> ClientRequest {
-    let read_key = |id| ClientRequest::Claims(Call { operation: Operation::Expiry(Confirm(id)), ..Call::clone(call) });
+    let read_key =
+        |id| ClientRequest::ReadClaims(Call { operation: Operation::Expiry(Confirm(id)), ..Call::clone(call) });
     match (&call.operation, step) {
         (Operation::Expiry(KeepAlive(id)), _) => ClientRequest::KeepAlive { lease: LeaseId(id.0) },
         (Operation::OpenSession(id, _) | Operation::Expiry(ReplaceSession { former: id, .. }), CallStep::First) => {
@@ -39,7 +40,7 @@ impl World<'_> {
     /// 0 in the other stores.
     pub fn member_for(&mut self, at: usize, call: &Call) -> usize {
         let (Store::Cluster(cluster), machine) = (&self.store, &self.machines[at]) else { return 0 };
-        if self.now < machine.misled_until && matches!(call.operation, Operation::Expiry(KeepAlive(_))) {
+        if self.now < machine.misled_until && matches!(call.operation, Operation::Expiry(KeepAlive(_) | Confirm(_))) {
             cluster.former_leader
         } else if self.phase == Phase::Faults && self.network_random.chance(cluster.roaming) {
             self.network_random.below(cluster.options.members)
@@ -177,7 +178,7 @@ impl World<'_> {
         self.schedule(leaves + way, Event::Arrives(Sent { step, ..sent }));
     }
 
-    /// Most faults hit the leader. The process of this machine goes on sending its keep-alives there while they succeed.
+    /// Most faults hit the leader. The process of this machine goes on sending its renewals there while they succeed.
     pub fn strike_member(&mut self, fault: MemberFault, at: usize, until: Duration, random: &mut SeededRandom) {
         let (now, Cluster { etcd, former_leader, .. }) = (nanos(self.now), self.store.cluster());
         let leader = etcd.leader().filter(|_| fault != MemberFault::Lags && random.chance(85));
@@ -193,7 +194,7 @@ impl World<'_> {
                 // A stall begins with the next write.
                 etcd.operate(now, OperatorAction::PutElsewhere);
             }
-            MemberFault::CutOff => etcd.isolate(now, member, true),
+            MemberFault::CutOff => etcd.isolate_with_stale_reads(now, member),
             MemberFault::Lags => etcd.lag(now, member, nanos(random.millis(&[20, 300, 1500]))),
         }
         self.note(format_args!("etcd: that is member {member}"));

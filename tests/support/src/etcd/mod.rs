@@ -26,7 +26,7 @@ mod single;
 mod store;
 
 pub use key_timeline::{KeyChange, KeyTimeline};
-pub use options::{ClientTls, EtcdOptions, etcd_binary};
+pub use options::{ClientTls, EtcdOptions, ProxiedPeer, etcd_binary};
 pub use single::EtcdServer;
 
 /// How long the first check whether a member answers may take. etcd drops some of the reads that arrive before its members
@@ -119,6 +119,9 @@ impl EtcdCluster {
         let mut members = Vec::new();
         for member in 0..options.members {
             members.push(MemberProcess::new(options.hosts.get(member).cloned())?);
+        }
+        for (member, peer) in members.iter_mut().zip(&options.proxied_peers) {
+            (member.peer, member.advertised) = (peer.listens, Some(format!("http://{}", peer.advertised)));
         }
         if let [alone] = members.as_mut_slice()
             && alone.host.is_none()

@@ -1,5 +1,6 @@
 //! Which etcd to start, and with which options.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -17,6 +18,13 @@ pub enum ClientTls {
     Server,
     /// The client needs a certificate too.
     Mutual,
+}
+
+/// The addresses of a member that the other members reach through a proxy.
+#[derive(Clone, Copy, Debug)]
+pub struct ProxiedPeer {
+    pub listens: SocketAddr,
+    pub advertised: SocketAddr,
 }
 
 /// How to start etcd.
@@ -44,6 +52,8 @@ pub struct EtcdOptions {
     pub folder: Option<PathBuf>,
     /// Hosts of a lab, one for each member in order. Without hosts, members run on loopback.
     pub hosts: Vec<Host>,
+    /// One for each member in order, or none.
+    pub proxied_peers: Vec<ProxiedPeer>,
 }
 
 impl Default for EtcdOptions {
@@ -60,6 +70,7 @@ impl Default for EtcdOptions {
             binary: None,
             folder: None,
             hosts: Vec::new(),
+            proxied_peers: Vec::new(),
         }
     }
 }

@@ -52,16 +52,22 @@ impl EtcdCluster {
     /// Whether, in this etcd, a leader that was replaced while its disk stalled renews and revokes leases as if
     /// it still led. Fixed in 3.4.31 and 3.5.13.
     pub async fn trusts_a_stalled_leader(&self) -> Result<bool> {
+        self.is_before([31, 13, 0]).await
+    }
+
+    /// Whether a former leader of this etcd can serve a linearizable read. Fixed in 3.4.42, 3.5.28 and 3.6.9.
+    pub async fn serves_stale_reads(&self) -> Result<bool> {
+        self.is_before([42, 28, 9]).await
+    }
+
+    /// Takes the patch numbers of a fix in 3.4, 3.5 and 3.6.
+    async fn is_before(&self, patches: [usize; 3]) -> Result<bool> {
         let version = self.version().await?;
-        let mut numbers = version.split('.').skip(1).map(str::parse::<u32>);
+        let mut numbers = version.split('.').skip(1).map(str::parse::<usize>);
         let (Some(Ok(minor)), Some(Ok(patch))) = (numbers.next(), numbers.next()) else {
             bail!("not a version: {version}")
         };
-        Ok(match minor {
-            ..=4 => patch < 31,
-            5 => patch < 13,
-            6.. => false,
-        })
+        Ok(patches.get(minor.saturating_sub(4)).is_some_and(|fixed| patch < *fixed))
     }
 
     /// A client of one member, as root if authentication is enabled. Its requests fail after half a minute.

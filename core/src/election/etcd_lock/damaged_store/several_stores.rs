@@ -95,7 +95,7 @@ impl EtcdLock {
     /// Reads this candidate's key from this endpoint.
     pub fn check_store(&mut self, now: ClockReading, endpoint: EndpointId) {
         if !self.direct.has_store_check(endpoint) {
-            let sent = self.send_once(now, endpoint, Call::Confirm);
+            let sent = self.send_once(now, endpoint, Call::ReadOwnKeys);
             self.direct.add(DirectPurpose::StoreCheck, sent);
         }
     }

@@ -48,6 +48,7 @@ impl AllowedDeletes {
             | Call::Appoint { .. }
             | Call::ReadLeader(_)
             | Call::MarkReset { .. }
+            | Call::ReadOwnKeys
             | Call::Confirm => true,
         }
     }

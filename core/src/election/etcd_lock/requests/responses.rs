@@ -213,6 +213,7 @@ const fn is_linearizable(call: &Call) -> bool {
         | Call::ReadLeader(_)
         | Call::ReleaseFor { .. }
         | Call::MarkReset { .. }
+        | Call::ReadOwnKeys
         | Call::Confirm
         | Call::DeleteHeld(_)
         | Call::DeleteLock { .. } => true,

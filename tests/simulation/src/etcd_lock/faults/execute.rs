@@ -148,7 +148,7 @@ impl EtcdWorld {
         true
     }
 
-    fn cut_links(
+    pub(super) fn cut_links(
         &mut self,
         who: CandidateTarget,
         which: MemberTarget,

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::{MemberFault, MemberTarget, RestoreSource};
+use super::{CandidateTarget, MemberFault, MemberTarget, RestoreSource};
 use crate::clock::nanos;
 use crate::etcd::OperatorAction;
+use crate::etcd_lock::network::Ways;
 use crate::etcd_lock::{EtcdWorld, EtcdWorldEvent};
 use crate::scenario::FaultProfile;
 
@@ -56,6 +57,7 @@ impl EtcdWorld {
             MemberFault::Isolate { which, lasts } => {
                 self.each(which, lasts, |world, member| world.isolates(member, true), MemberTurn::Rejoins)
             }
+            MemberFault::StaleReads { lasts } => self.serves_stale_reads(lasts),
             MemberFault::CutOneWay { from, to, lasts } => {
                 self.store.cluster.cut(self.now, from, to);
                 self.turns_later(lasts, MemberTurn::Mends { from, to });
@@ -131,6 +133,25 @@ impl EtcdWorld {
 
     fn isolates(&mut self, member: usize, cut: bool) {
         self.store.cluster.isolate(self.now, member, cut);
+    }
+
+    fn serves_stale_reads(&mut self, lasts: Duration) -> bool {
+        let Some(former) = self.store.cluster.leader() else { return false };
+        let leading = self.one_node(CandidateTarget::Leader);
+        for node in 0..self.nodes.len() {
+            for member in (0..self.store.setup.cluster.members).filter(|it| (*it == former) != (node == leading)) {
+                self.cut_links(
+                    CandidateTarget::Candidate(node),
+                    MemberTarget::Member(member),
+                    Ways::Both,
+                    false,
+                    lasts,
+                );
+            }
+        }
+        self.store.cluster.isolate_with_stale_reads(self.now, former);
+        self.turns_later(lasts, MemberTurn::Rejoins(former));
+        true
     }
 
     fn replaces(&mut self, member: usize, rest: Duration) -> bool {

@@ -150,6 +150,10 @@ pub(crate) enum MemberFault {
         which: MemberTarget,
         lasts: Duration,
     },
+    /// etcd's leader and the leading candidate are cut off together from all others, and that member serves stale reads.
+    StaleReads {
+        lasts: Duration,
+    },
     /// No messages from one member to another, in one direction.
     CutOneWay {
         from: usize,
@@ -277,6 +281,7 @@ impl MemberFault {
             Self::Stop { .. } => "member stopped",
             Self::StallDisk { .. } => "member's disk stalled",
             Self::Isolate { .. } => "member cut from the others",
+            Self::StaleReads { .. } => "former etcd leader serves reads",
             Self::CutOneWay { .. } => "members cut one way",
             Self::Lag { .. } => "member lags",
             Self::Replace { .. } => "member replaced",

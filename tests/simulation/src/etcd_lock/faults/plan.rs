@@ -195,6 +195,9 @@ impl Planner {
             FaultProfile::Updates => SimulatedFault::Update,
             FaultProfile::Operators if self.random.once_in(4) => self.operator(),
             FaultProfile::OldRevokes if self.random.once_in(3) => self.stall_disk(),
+            FaultProfile::OldRevokes if self.random.once_in(8) => SimulatedFault::Member(MemberFault::StaleReads {
+                lasts: self.random.between(self.ttl(), self.ttl() * 2),
+            }),
             FaultProfile::LongLines if self.random.once_in(2) => self.drawn_from(&HANDOVERS),
             FaultProfile::Storm | FaultProfile::Operators | FaultProfile::OldRevokes | FaultProfile::LongLines => {
                 self.drawn_from(&STORM)

@@ -117,6 +117,7 @@ impl EtcdJudge {
             | Call::Move { .. }
             | Call::Hold { .. }
             | Call::DeleteHeld(_)
+            | Call::ReadOwnKeys
             | Call::Confirm => None,
         };
         let Some(token) = token.filter(|token| lock.is_some_and(|lock| lock.create_revision == *token)) else {
@@ -211,6 +212,7 @@ fn observers_only_read(node: usize, call: &Call) -> InvariantResult {
         | Call::Appoint { .. }
         | Call::ReadLeader(_)
         | Call::ReleaseFor { .. }
+        | Call::ReadOwnKeys
         | Call::Confirm
         | Call::Move { .. }
         | Call::Hold { .. }

@@ -266,6 +266,7 @@ impl EtcdJudge {
             | Call::MarkReset { .. }
             | Call::Hold { .. }
             | Call::DeleteHeld(_)
+            | Call::ReadOwnKeys
             | Call::Confirm => {}
         }
         Ok(())

@@ -254,7 +254,9 @@ impl<S: Store> World<S> {
             Effect::Etcd(EtcdEffect::KeepAlive { .. }) => member.sent.writes += 1,
             Effect::Etcd(EtcdEffect::Request(request)) => match &request.call {
                 Call::Probe | Call::Find { .. } => {}
-                Call::Confirm | Call::Observe { .. } | Call::ReadLeader(_) => member.sent.reads += 1,
+                Call::ReadOwnKeys | Call::Confirm | Call::Observe { .. } | Call::ReadLeader(_) => {
+                    member.sent.reads += 1
+                }
                 call => {
                     member.sent.writes += 1;
                     releases = matches!(call, Call::ReleaseFor { .. });

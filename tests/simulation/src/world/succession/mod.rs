@@ -135,7 +135,12 @@ impl Succession {
             Effect::Etcd(EtcdEffect::Request(request)) => {
                 self.members[node].writes += u64::from(!matches!(
                     request.call,
-                    Call::Probe | Call::Observe { .. } | Call::Confirm | Call::Find { .. } | Call::ReadLeader(_)
+                    Call::Probe
+                        | Call::Observe { .. }
+                        | Call::ReadOwnKeys
+                        | Call::Confirm
+                        | Call::Find { .. }
+                        | Call::ReadLeader(_)
                 ));
                 self.members[node].has_moved |= matches!(request.call, Call::Move { .. });
             }
