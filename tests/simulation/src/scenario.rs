@@ -97,7 +97,8 @@ pub enum FaultProfile {
     /// The same, and operators who delete, overwrite and revoke the lock. Two leaders may overlap by the delay of a
     /// watch event. For named locks and shards: only operators, who delete some records or all.
     Operators,
-    /// Only with etcd: a server that revokes live leases on its own. The same limit holds for overlaps.
+    /// Only with etcd: a server that revokes live leases on its own, or serves stale reads. The same limit holds
+    /// for overlaps.
     OldRevokes,
     /// The leader's network fades: slow at first, then none.
     Fading,
