@@ -5,7 +5,7 @@ macro_rules! about_settings {
     () => {
         "\
 You can set every flag through its environment variable. A flag overrides the variable, and an empty variable counts \
-as not set.
+as not set. A misspelt variable is an error if it would have decided which lock is used, and otherwise a warning.
 
 Bellwether strips spaces, newlines, a byte-order mark and one pair of quotes from around a value, because docker \
 --env-file and Secrets made from files leave them in. In --election, --namespace, --lock-key and --lease-name, such \
@@ -43,7 +43,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 pub use exit::Exit;
 
-use crate::input::{ConfigFault, printable, variable};
+use crate::input::{ConfigFault, VariableNames, printable, variable};
 use crate::settings::{ForceReleaseFlags, NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
 use crate::signals::block_sigcont;
 use crate::telemetry::outlet::wait_for_readers;
@@ -174,8 +174,7 @@ fn run_subcommand(arguments: &[OsString]) -> Exit {
 }
 
 fn warn_of_misspelt_variables() {
-    let set = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for sentence in variables::misspelt(&command(), set) {
+    for sentence in variables::misspelt(&command(), &VariableNames::read()) {
         print_error(&format!("warning: {}\n", printable(&sentence)));
     }
 }

@@ -65,14 +65,13 @@ pub fn run(flags: &RunFlags) -> Result<Exit, Vec<ConfigFault>> {
 /// Every fault of the configuration.
 pub fn parse(flags: &RunFlags, command: Option<&CommandFlags>) -> Result<Config, Vec<ConfigFault>> {
     let sabotaged = sabotage();
-    let mut faults = Faults::default();
-    let config = Config::parse(flags, command, &ProcessEnvironment::read(), &mut faults);
+    let (environment, mut faults) = (ProcessEnvironment::read(), Faults::default());
+    let config = Config::parse(flags, command, &environment, &mut faults);
     if let Err(error) = sabotaged {
         faults.push(&[], error.to_string());
     }
     let mut config = faults.finish(config)?;
-    let set = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    config.warnings.extend(misspelt(&super::command(), set));
+    config.warnings.extend(misspelt(&super::command(), &environment.store.variables));
     Ok(config)
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::input::{LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, VARIABLE_PREFIX as PREFIX};
+use crate::input::{LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, VARIABLE_PREFIX as PREFIX, VariableNames};
 use crate::settings::environment::{POD_ELECTION_VARIABLE, POD_JOB_VARIABLE, TRIAL_ETCD_VARIABLE};
 
 /// The known variables without a flag. Commands and hooks get those about terms and jobs, and may start another
@@ -27,12 +27,11 @@ const VARIABLES_WITHOUT_FLAG: [&str; 12] = [
 const SIMILARITY_MIN: f64 = 0.85;
 
 /// One sentence for each variable that is set but unknown.
-pub fn misspelt(command: &clap::Command, set: impl IntoIterator<Item = String>) -> Vec<String> {
+pub fn misspelt(command: &clap::Command, set: &VariableNames) -> Vec<String> {
     let known = known(command);
-    let strangers = set.into_iter().filter(|name| name.starts_with(PREFIX));
-    let strangers = strangers.filter(|name| !known.contains(name) && !is_of_a_service(name));
+    let strangers = set.all().filter(|name| name.starts_with(PREFIX) && !known.contains(*name));
     strangers
-        .map(|name| match nearest(&name, &known) {
+        .map(|name| match nearest(name, &known) {
             Some(meant) => format!("{name}: is set, and there is no such setting; did you mean {meant}?"),
             None => format!("{name}: is set, and there is no such setting; --help names the variable of each flag"),
         })
@@ -43,17 +42,6 @@ fn known(command: &clap::Command) -> BTreeSet<String> {
     let arguments = command.get_subcommands().flat_map(clap::Command::get_arguments);
     let of_flags = arguments.filter_map(clap::Arg::get_env).map(|name| name.to_string_lossy().into_owned());
     of_flags.chain(VARIABLES_WITHOUT_FLAG.map(str::to_owned)).collect()
-}
-
-/// Kubernetes sets these in every container of a namespace that has a Service whose name begins with `bellwether`:
-/// `BELLWETHER_SERVICE_HOST`, `BELLWETHER_ETCD_PORT_2379_TCP_ADDR` and so on.
-fn is_of_a_service(name: &str) -> bool {
-    let words: Vec<&str> = name.split('_').collect();
-    let is_port = |word: &&str| word.bytes().all(|byte| byte.is_ascii_digit());
-    let is_protocol = |word: &&str| matches!(*word, "TCP" | "UDP" | "SCTP");
-    words.windows(2).any(|pair| matches!(pair, ["SERVICE", "HOST" | "PORT"]))
-        || words.windows(3).any(|part| part[0] == "PORT" && is_port(&part[1]) && is_protocol(&part[2]))
-        || name.ends_with("_PORT")
 }
 
 fn nearest<'a>(name: &str, known: &'a BTreeSet<String>) -> Option<&'a String> {
@@ -67,7 +55,7 @@ mod tests {
     use super::*;
 
     fn told(names: &[&str]) -> Vec<String> {
-        misspelt(&crate::cli::command(), names.iter().map(|name| (*name).to_owned()))
+        misspelt(&crate::cli::command(), &VariableNames::of(names.iter().map(|name| (*name).to_owned())))
     }
 
     #[test]
@@ -81,6 +69,16 @@ mod tests {
             assert!(told(&[name])[0].ends_with(&format!("did you mean {meant}?")), "{:?}", told(&[name]));
         }
         assert!(told(&["BELLWETHER_XYZ"])[0].ends_with("--help names the variable of each flag"));
+    }
+
+    #[test]
+    fn no_known_variable_is_a_near_miss_of_one_that_decides_the_lock() {
+        let all = VariableNames::of(known(&crate::cli::command()));
+        let deciding =
+            "election namespace lock lock-key lease-name lock-dir etcd-endpoints postgres-url kubeconfig from api";
+        for flag in deciding.split(' ') {
+            assert_eq!(all.like(PREFIX, flag).collect::<Vec<_>>(), [crate::input::variable(flag)]);
+        }
     }
 
     #[test]

@@ -49,7 +49,9 @@ impl ForceReleaseConfig {
     pub fn parse(flags: &ForceReleaseFlags) -> Result<Self, Vec<ConfigFault>> {
         let mut faults = Faults::default();
         let (leader, timeout) = (faults.read(&flags.leader).ok(), faults.read_or(&flags.timeout, STORE_TIMEOUT));
-        let store = flags.store.parse_to_read(&StoreEnvironment::read(), &mut faults);
+        let environment = StoreEnvironment::read();
+        flags.store.lock.refuse_guesses(&flags.store.cluster.kubeconfig, &environment, &mut faults);
+        let store = flags.store.parse_to_read(&environment, &mut faults);
         let store = store.inspect(|store| refuse_unused_kubeconfig(&flags.store, &**store, &mut faults));
         let interval = faults.read_or(&flags.keepalive_interval, Duration::ZERO);
         let (((store, leader), timeout), renewal_interval_min) =

@@ -186,7 +186,11 @@ mod tests {
     fn the_label_is_off_without_an_api_server_or_on_request() {
         for (environment, flags, reason) in [
             (outside_a_cluster(), "", LabelOffReason::OutsideCluster),
-            (crate::settings::testing::outside_with(|it| it.in_cluster = true), "", LabelOffReason::NoToken),
+            (
+                crate::settings::testing::outside_with(|it| it.in_cluster = true),
+                "--namespace shop",
+                LabelOffReason::NoToken,
+            ),
             (in_a_pod(), "--pod-label off", LabelOffReason::ByUser),
         ] {
             assert_eq!(parse_in(&environment, flags).map(|config| config.pod_label), Ok(PodLabelConfig::Off(reason)));

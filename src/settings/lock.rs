@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::candidate::{takes_epoch, takes_identity};
 use super::client::ApiFlags;
 use super::environment::ProcessEnvironment;
-use super::source::{Source, Target, UnknownNamespace, parse_target, takes_source};
+use super::source::{Source, Target, parse_target, takes_source};
 use super::timings::parse_timings_of_command;
 use super::work::{parse_max_run, takes_exit_code};
 use crate::ids::{Epoch, Identity};
@@ -100,15 +100,7 @@ impl LockConfig {
         let mut faults = Faults::default();
         let name =
             faults.parsed(&Setting::named("NAME"), name, |text| LockName::parse(text).map_err(FaultPhrase::Borrowed));
-        let target = parse_target(
-            &flags.from,
-            &flags.api,
-            &flags.identity,
-            &flags.store,
-            environment,
-            UnknownNamespace::Refuse,
-            &mut faults,
-        );
+        let target = parse_target(&flags.from, &flags.api, &flags.identity, &flags.store, environment, &mut faults);
         if let Some(Target::Sidecar(..)) = target {
             for flag in [&*flags.lease_ttl, &*flags.epoch] {
                 faults.refuse_if_typed(flag, "has no effect when a sidecar is asked, which has its own; leave it out");

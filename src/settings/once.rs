@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::candidate::takes_identity;
 use super::client::ApiFlags;
-use super::source::{Source, Target, UnknownNamespace, parse_target, takes_source};
+use super::source::{Source, Target, parse_target, takes_source};
 use super::timings::parse_timings_of_command;
 use super::work::{parse_max_run, takes_exit_code};
 use crate::clock;
@@ -141,15 +141,7 @@ impl OnceConfig {
         let mut faults = Faults::default();
         let name = |text: &str| JobName::parse(text).map_err(FaultPhrase::Borrowed);
         let job = faults.parsed(&Setting::named("JOB"), job, name);
-        let target = parse_target(
-            &flags.from,
-            &flags.api,
-            &flags.identity,
-            &flags.store,
-            environment,
-            UnknownNamespace::Warn,
-            &mut faults,
-        );
+        let target = parse_target(&flags.from, &flags.api, &flags.identity, &flags.store, environment, &mut faults);
         let task = if flags.forget.is_set() {
             parse_forget(flags, command, &mut faults)
         } else {

@@ -37,17 +37,6 @@ pub enum Target {
     },
 }
 
-/// What a command does in a pod whose namespace it cannot find out.
-#[derive(Clone, Copy)]
-pub(super) enum UnknownNamespace {
-    Refuse,
-    /// Released commands must keep working.
-    Warn,
-}
-
-const UNKNOWN_NAMESPACE: &str = "--namespace: is missing, and this container has no service account token to read it \
-    from. It would use \"default\", but containers with a token use their pod's; set it to the one that the others use";
-
 /// cron mails each warning, so those that are meant for the log of a sidecar are left out.
 pub(super) fn parse_target(
     from: &Flag<Source>,
@@ -55,12 +44,14 @@ pub(super) fn parse_target(
     identity: &Flag<Identity>,
     flags: &StoreFlags,
     environment: &ProcessEnvironment,
-    unknown_namespace: UnknownNamespace,
     faults: &mut Faults,
 ) -> Option<Target> {
     let signs = StoreSigns::of(flags, &[&flags.lock.lock]);
     match signs.source(from, api, faults)? {
         Source::Api => {
+            for flag in [&**from, &*api.api] {
+                faults.refuse_near_misses(flag, &[], &environment.store.variables);
+            }
             let mut wanted = WantedSidecar::of(&flags.lock, Some(identity));
             wanted.store_variable = signs.selecting().find(|flag| flag.is_set()).map(|flag| variable(flag.name()));
             Some(Target::Sidecar(api.parse(faults)?, wanted))
@@ -72,11 +63,6 @@ pub(super) fn parse_target(
             let store = store?;
             if let Some(folder) = store.description().folder() {
                 flags.lock.stores.file.warn_job(folder, faults);
-            } else if flags.guesses_namespace(&environment.store) {
-                match unknown_namespace {
-                    UnknownNamespace::Refuse => faults.push(&[], UNKNOWN_NAMESPACE),
-                    UnknownNamespace::Warn => faults.warn(UNKNOWN_NAMESPACE.into()),
-                }
             }
             refuse_unused_kubeconfig(flags, &*store, faults);
             Some(Target::Store { store, identity: identity? })

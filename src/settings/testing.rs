@@ -2,7 +2,7 @@
 
 use clap::{Args as _, FromArgMatches as _};
 
-use crate::input::{ElectionVariables, Faults, StoreEnvironment};
+use crate::input::{ElectionVariables, Faults, StoreEnvironment, VariableNames};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{CommandFlags, RunFlags};
 use crate::sidecar::Config;
@@ -16,6 +16,7 @@ pub(crate) fn outside_a_cluster() -> ProcessEnvironment {
             token_file: "/nonexistent/token".into(),
             in_cluster: false,
             election: ElectionVariables::default(),
+            variables: VariableNames::default(),
             runs_credential_plugin: false,
         },
         host_name: "web-0".into(),
@@ -38,9 +39,10 @@ pub(crate) fn outside_with(change: impl FnOnce(&mut StoreEnvironment)) -> Proces
     environment
 }
 
-/// The pod `web-0`. The configuration checks only that the token's file exists.
+/// The pod `web-0` in the namespace `default`. The configuration checks only that the token's file exists.
 pub(crate) fn in_a_pod() -> ProcessEnvironment {
-    outside_with(|it| (it.token_file, it.in_cluster) = ("/dev/null".into(), true))
+    let namespace_file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/settings/testing-namespace.txt").into();
+    outside_with(|it| (it.token_file, it.namespace_file, it.in_cluster) = ("/dev/null".into(), namespace_file, true))
 }
 
 /// Parses these flags of `run`, or of `exec` if a command follows them. The election is `web`, and a lock in etcd has one

@@ -8,6 +8,7 @@ mod copy_binary;
 mod election;
 mod faults;
 mod files;
+mod guesses;
 mod help;
 mod one_answer;
 mod program;

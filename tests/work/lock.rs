@@ -121,13 +121,6 @@ fn wrong_settings_are_refused_before_the_lock_is_taken() -> Result<()> {
     };
     expect(command(&[&"x".repeat(201), "--", "true"]), 64, "use 1 to 200 bytes")?;
     expect(command(&["name", "--lease-ttl", "1m", "--", "true"]), 64, "has no effect when a sidecar is asked")?;
-    let mut in_pod =
-        command(&["name", "--election", "web", "--etcd-endpoints", "http://127.0.0.1:1", "--wait", "0s", "--", "true"]);
-    in_pod.env("KUBERNETES_SERVICE_HOST", "127.0.0.1");
-    // The tests themselves may run in a pod with a token.
-    if !fs::exists("/var/run/secrets/kubernetes.io/serviceaccount/namespace")? {
-        expect(in_pod, 64, "--namespace: is missing")?;
-    }
     expect(command(&["name", "echo", "hi"]), 64, "write the command after --")?;
     expect(command(&["name"]), 64, "COMMAND: is missing")?;
     expect(command(&["name", "--", "/no/such/program"]), 127, "/no/such/program")?;

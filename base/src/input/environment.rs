@@ -3,6 +3,8 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use super::variable_names::VariableNames;
+
 /// What every environment variable of Bellwether starts with.
 pub const VARIABLE_PREFIX: &str = "BELLWETHER_";
 /// The password for etcd. It has a variable and no flag, because every user of the machine can read command lines.
@@ -35,6 +37,8 @@ pub struct StoreEnvironment {
     pub in_cluster: bool,
     /// The election that the variables name, even if flags name another.
     pub election: ElectionVariables,
+    /// The variables that are set.
+    pub variables: VariableNames,
     /// Whether a kubeconfig's credential plugin is run. It can hang, so a process that must renew a lock refuses it.
     pub runs_credential_plugin: bool,
 }
@@ -49,6 +53,7 @@ impl StoreEnvironment {
             token_file: Path::new(TOKEN_FILE).to_owned(),
             in_cluster: std::env::var_os(API_SERVER_VARIABLE).is_some_and(|host| !host.is_empty()),
             election: ElectionVariables::read(text_of),
+            variables: VariableNames::read(),
             runs_credential_plugin: false,
         }
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::text::FaultPhrase;
 use crate::files::FileFault;
-use crate::input::{Flag, Setting, redacted};
+use crate::input::{Flag, Setting, VARIABLE_PREFIX, VariableNames, printable, redacted, variable};
 
 /// One fault, as a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,6 +106,22 @@ impl Faults {
     /// Adds a fault: a required flag is missing.
     pub fn missing(&mut self, flag: &Setting, hint: &str) {
         self.push(&[], format!("{flag}: is missing; {hint}"));
+    }
+
+    /// Adds a fault for each variable that is a near miss of the flag or of one of its other names, if the flag is not set.
+    /// This is for the flags that decide which lock is used, where the default would give a second leader.
+    pub fn refuse_near_misses(&mut self, flag: &Setting, aliases: &[&str], variables: &VariableNames) {
+        let own = variable(flag.name());
+        let names = aliases.iter().copied().chain([flag.name()]);
+        for near_miss in names.flat_map(|name| variables.like(VARIABLE_PREFIX, name)) {
+            if !flag.is_set() && near_miss != own {
+                let why = format!(
+                    "is set, but {own} is not, so this process could use another lock than the other replicas; rename \
+                     the variable, or unset it if it is not meant for {flag}"
+                );
+                self.push(&[], format!("{}: {why}", printable(near_miss)));
+            }
+        }
     }
 
     /// Adds a fault: the two flags exclude each other.

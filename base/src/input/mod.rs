@@ -7,6 +7,7 @@ mod fault;
 mod flag;
 mod names;
 mod text;
+mod variable_names;
 
 pub use self::declaration::{Flags, Takes};
 pub use self::duration::parse_duration;
@@ -20,5 +21,6 @@ pub use self::text::{
     FaultPhrase, clean, is_unprintable, password_of, printable, redacted, redacted_path, redacted_program, shell_word,
     whole_number,
 };
+pub use self::variable_names::VariableNames;
 pub use crate::flags;
 pub use bellwether_core::time::HumanDuration;

@@ -149,7 +149,7 @@ fn check_settings(run: &RunFlags, command: Option<&CommandFlags>, found: &mut Fi
     let (mut environment, mut faults) = (ProcessEnvironment::read(), Faults::default());
     environment.store.runs_credential_plugin = true;
     let config = Config::parse(run, command, &environment, &mut faults);
-    for warning in misspelt(&super::command(), std::env::vars_os().filter_map(|(name, _)| name.into_string().ok())) {
+    for warning in misspelt(&super::command(), &environment.store.variables) {
         found.warn(Topic::Settings, warning);
     }
     let config = match faults.finish(config) {

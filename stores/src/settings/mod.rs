@@ -17,6 +17,9 @@ use crate::input::{
 use crate::lease::KubeconfigFlags;
 use crate::store_settings::{StoreRequest, StoreSettings};
 
+/// The name of `--namespace` in the sidecars that `--compat` replaces.
+const NAMESPACE_ALIAS: &str = "election-namespace";
+
 macro_rules! stores {
     ($($store:ident: $flags:ty,)*) => {
         flags! {
@@ -51,8 +54,9 @@ flags! {
         /// [required, except when once, lock or status uses a running sidecar, and with status --all]
         election: Flag<String> = Takes::name_of_lock("NAME", check_election),
         /// The namespace of the election. Elections with the same name in different namespaces are independent
-        /// [default: the pod's namespace, read from its service account, else "default"]
-        namespace: Flag<String> = Takes::name_of_lock("NAME", check_namespace).alias("election-namespace"),
+        /// [default: the pod's namespace, read from its service account; required in a container without a service
+        /// account token; "default" outside Kubernetes]
+        namespace: Flag<String> = Takes::name_of_lock("NAME", check_namespace).alias(NAMESPACE_ALIAS),
         /// Its help comes from the stores.
         lock: Flag<&'static str> = Takes::word("KIND", kinds()).with(|it| it.help(lock_help())),
         stores: Stores,
@@ -124,12 +128,6 @@ impl StoreFlags {
         self.lock.parse_refusing(Setting::is_typed, &self.cluster.kubeconfig, environment, faults)
     }
 
-    /// Whether this container of a pod has no token, and so takes `default` for its namespace. Others take the pod's.
-    pub fn guesses_namespace(&self, environment: &StoreEnvironment) -> bool {
-        let is_named = self.lock.namespace.is_set() || self.lock.stores.etcd.lock_key.is_set();
-        environment.in_cluster && !is_named && !environment.namespace_file.exists()
-    }
-
     /// The flags that choose a store or reach it: all but the election's name and namespace.
     pub fn of_stores(&self) -> Vec<&Setting> {
         let mut all: Vec<_> = self.lock.stores.all().into_iter().map(|store| store.settings()).collect();
@@ -161,7 +159,28 @@ impl LockFlags {
         environment: &StoreEnvironment,
         faults: &mut Faults,
     ) -> Option<Arc<dyn Store>> {
+        self.refuse_guesses(kubeconfig, environment, faults);
         self.parse_refusing(Setting::is_set, kubeconfig, environment, faults)
+    }
+
+    /// Adds a fault wherever a default would take the place of what the other replicas most likely have. Every command
+    /// that changes a lock needs this.
+    pub fn refuse_guesses(&self, kubeconfig: &Setting, environment: &StoreEnvironment, faults: &mut Faults) {
+        let mut own = self.clone();
+        let names: Vec<&Setting> = own.lock_names().into_iter().map(|flag| &*flag).collect();
+        let addresses = self.stores.all().into_iter().filter_map(StoreSettings::address);
+        for flag in [&*self.election, &*self.lock, kubeconfig].into_iter().chain(names).chain(addresses) {
+            faults.refuse_near_misses(flag, &[], &environment.variables);
+        }
+        faults.refuse_near_misses(&self.namespace, &[NAMESPACE_ALIAS], &environment.variables);
+        let is_named = self.namespace.is_set() || self.stores.etcd.lock_key.is_set();
+        if environment.in_cluster && !is_named && !environment.namespace_file.exists() {
+            faults.missing(
+                &self.namespace,
+                "this container has no service account token to read it from, so set it to the namespace that the other \
+                 replicas use: their pod's if they have a token, or else \"default\"",
+            );
+        }
     }
 
     /// `is_refused` judges the flags of the stores that are not chosen.
