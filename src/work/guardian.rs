@@ -35,7 +35,9 @@ use super::processes::{
     FAST_KILLS_MAX, GUARDIAN_NAME, ProcessStat, any_ended, descendants, exit_of, has_children, live_descendants,
     names_of, next_kill_delay, reap, signal, signal_group, unguarded_descendants,
 };
-use super::protocol::{GuardianMessage, GuardianOrder, LeftoverFate, LeftoverReport, LineBuffer, ProcessExit};
+use super::protocol::{
+    GuardianMessage, GuardianOrder, LeftoverFate, LeftoverReport, LineBuffer, ProcessExit, UNFINISHED,
+};
 use crate::clock;
 use crate::time::{ClockReading, Instant};
 
@@ -298,6 +300,19 @@ impl Guardian {
         self.abandon();
     }
 
+    /// Their time is over. If that cuts work short, the run is no success. What `/proc` does not show may be such work.
+    fn stop_leftovers(&mut self) {
+        let loses_work = self.left.is_empty() || self.left.iter().any(|it| self.leftovers.is_unfinished(it));
+        if self.kind == CommandKind::Standalone && self.leftovers.has_succeeded() && loses_work {
+            // The message names only the first processes.
+            self.left.sort_by_key(|it| !self.leftovers.is_unfinished(it));
+            self.has_named_leftovers = true;
+            self.report(LeftoverFate::Unfinished, names_of(&self.left));
+            self.send_message(&GuardianMessage::Exited(ProcessExit::Code(UNFINISHED)));
+        }
+        self.abandon();
+    }
+
     fn abandon(&mut self) {
         if let Some(plan) = &mut self.plan {
             plan.abandon(clock::now());
@@ -378,7 +393,7 @@ impl Guardian {
             self.send_message(&GuardianMessage::Exited(ending));
         }
         self.phase = CommandPhase::Leftovers(leader);
-        self.leftovers.on_end(clock::now().boot, ending);
+        self.leftovers.on_end(clock::now().boot, leader, ending);
     }
 
     const fn has_leftovers(&self) -> bool {
@@ -405,7 +420,7 @@ impl Guardian {
             match action {
                 LeftoverAction::Signal(group, number) => signal_group(group, number),
                 LeftoverAction::TellWait => self.report(LeftoverFate::Awaited, names_of(&self.left)),
-                LeftoverAction::Stop => self.abandon(),
+                LeftoverAction::Stop => self.stop_leftovers(),
             }
         }
     }

@@ -2,7 +2,8 @@
 //!
 //! A shell dies of a signal at once, while its program cleans up. That program is *awaited*: it has the time that it
 //! would have without the shell. All other processes are *tolerated* for some seconds, which is enough for the end of a
-//! pipe and short enough for a daemon.
+//! pipe and short enough for a daemon. A daemon starts a session of its own, so a process that is still in the command's
+//! session after that time is taken for *unfinished* work.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -55,6 +56,8 @@ struct EndRequest {
 pub(super) struct LeftoverPlan {
     phase: Phase,
     exit: Option<ProcessExit>,
+    /// The command's own process, once it has ended. A standalone command's session has this number.
+    command: Option<Pid>,
     request: Option<EndRequest>,
     /// The processes that have got SIGTERM. A second one could end their clean-up.
     terminated: BTreeSet<Pid>,
@@ -86,8 +89,8 @@ impl LeftoverPlan {
     }
 
     /// The command's own process has ended.
-    pub(super) fn on_end(&mut self, now: Instant, exit: Option<ProcessExit>) {
-        self.exit = exit;
+    pub(super) fn on_end(&mut self, now: Instant, command: Pid, exit: Option<ProcessExit>) {
+        (self.command, self.exit) = (Some(command), exit);
         // A command can outlive Ctrl-C or SIGHUP by hours. Then that signal says nothing about what it leaves.
         if !self.has_sent_sigterm() && self.request.as_ref().is_some_and(|it| !self.has_ended_by(it.number)) {
             self.request = None;
@@ -131,6 +134,11 @@ impl LeftoverPlan {
 
     pub(super) fn has_succeeded(&self) -> bool {
         self.exit == Some(ProcessExit::Code(0))
+    }
+
+    /// Whether this process belongs to the session that the command has led.
+    pub(super) fn is_unfinished(&self, process: &ProcessStat) -> bool {
+        self.command == Some(process.session)
     }
 
     pub(super) fn has_sent_sigterm(&self) -> bool {
@@ -181,14 +189,14 @@ mod tests {
 
     fn process(pid: i32, parent: i32, group: i32) -> ProcessStat {
         let [pid, parent, group] = [pid, parent, group].map(Pid::from_raw);
-        ProcessStat { pid, parent, group, zombie: false, name: String::new(), ignored: 0, caught: 0 }
+        ProcessStat { pid, parent, group, session: SHELL, zombie: false, name: String::new(), ignored: 0, caught: 0 }
     }
 
     /// The shell has got this signal while it had these descendants, and has ended like this.
     fn after(number: i32, others: &[ProcessStat], exit: ProcessExit) -> LeftoverPlan {
         let mut plan = LeftoverPlan::default();
         assert!(plan.on_request(at(0), number, SHELL, &[&[process(2, 1, 2)], others].concat()));
-        plan.on_end(at(0), Some(exit));
+        plan.on_end(at(0), SHELL, Some(exit));
         plan
     }
 
@@ -240,7 +248,7 @@ mod tests {
     fn a_signal_after_the_end_is_in_time_only_if_the_shell_has_died_of_it() {
         for (exit, is_in_time) in [(ProcessExit::Signal(SIGTERM), true), (ProcessExit::Code(0), false)] {
             let (mut plan, left) = (LeftoverPlan::default(), [process(3, 1, 2)]);
-            plan.on_end(at(0), Some(exit));
+            plan.on_end(at(0), SHELL, Some(exit));
             assert_eq!(plan.actions(at(0), GUARDIAN, &left), []);
             assert_eq!(plan.on_request(at(0), SIGTERM, SHELL, &left), is_in_time);
             assert_eq!(plan.actions(at(5), GUARDIAN, &left), [if is_in_time { TellWait } else { Stop }]);

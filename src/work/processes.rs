@@ -34,6 +34,7 @@ pub(super) struct ProcessStat {
     pub(super) pid: Pid,
     pub(super) parent: Pid,
     pub(super) group: Pid,
+    pub(super) session: Pid,
     /// Dead, and not reaped yet.
     pub(super) zombie: bool,
     /// The name of its program, up to 15 bytes.
@@ -44,8 +45,8 @@ pub(super) struct ProcessStat {
     pub(super) caught: u64,
 }
 
-/// How many words of `/proc/<pid>/stat` are between the group and the number of threads.
-const FROM_GROUP_TO_THREADS: usize = 14;
+/// How many words of `/proc/<pid>/stat` are between the session and the number of threads.
+const FROM_SESSION_TO_THREADS: usize = 13;
 /// How many are between that number and the ignored signals.
 const FROM_THREADS_TO_IGNORED: usize = 12;
 /// A message names this many processes, so that it stays one line.
@@ -63,12 +64,21 @@ impl ProcessStat {
         let mut words = rest.split_ascii_whitespace();
         let ended = matches!(words.next()?, "Z" | "X" | "x");
         let mut id = || words.next()?.parse().ok().map(Pid::from_raw);
-        let (parent, group) = (id()?, id()?);
+        let (parent, group, session) = (id()?, id()?, id()?);
         // This is the state of the first thread. The process lives as long as any of its threads.
-        let threads: u32 = words.nth(FROM_GROUP_TO_THREADS)?.parse().ok()?;
+        let threads: u32 = words.nth(FROM_SESSION_TO_THREADS)?.parse().ok()?;
         let ignored = words.nth(FROM_THREADS_TO_IGNORED).and_then(|word| word.parse().ok()).unwrap_or(0);
         let caught = words.next().and_then(|word| word.parse().ok()).unwrap_or(0);
-        Some(Self { pid, parent, group, zombie: ended && threads <= 1, name: name.to_owned(), ignored, caught })
+        Some(Self {
+            pid,
+            parent,
+            group,
+            session,
+            zombie: ended && threads <= 1,
+            name: name.to_owned(),
+            ignored,
+            caught,
+        })
     }
 
     /// `number` is no real-time signal.
@@ -210,15 +220,15 @@ mod tests {
     use super::*;
 
     fn process(pid: i32, parent: i32) -> ProcessStat {
-        let [pid, parent, group] = [pid, parent, 1].map(Pid::from_raw);
-        ProcessStat { pid, parent, group, zombie: false, name: "name".into(), ignored: 0, caught: 0 }
+        let [pid, parent, group, session] = [pid, parent, 1, 5].map(Pid::from_raw);
+        ProcessStat { pid, parent, group, session, zombie: false, name: "name".into(), ignored: 0, caught: 0 }
     }
 
     /// A line of `/proc/<pid>/stat` with this beginning and this number of threads.
     fn stat(begin: &[u8], threads: u32) -> Vec<u8> {
         [
             begin,
-            b" 6 0 -1 4194304 1 2 3 4 5 6 7 8 20 0 ",
+            b" 5 0 -1 4194304 1 2 3 4 5 6 7 8 20 0 ",
             threads.to_string().as_bytes(),
             b" 0 99 1 2 3 4 5 6 7 8 0 0 6 0",
         ]

@@ -10,6 +10,8 @@ use crate::time::{ClockReading, Instant, Until};
 
 /// Twice the length of a [`GuardianOrder::Until`] with four long numbers. A [`LeftoverReport`] has less than 200 bytes.
 const LINE_BYTES_MAX: usize = 256;
+/// The exit code of a command that has succeeded, but whose work was stopped. A lost lock has the same one.
+pub(super) const UNFINISHED: u8 = 75;
 
 /// When a run must end, even without an order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -166,6 +168,8 @@ pub(crate) enum LeftoverFate {
     Awaited,
     /// They are stopped.
     Stopped,
+    /// They are stopped, and the run counts as failed for that.
+    Unfinished,
     /// A planned stop has spared them so far, but its time runs out.
     Interrupted,
     /// SIGKILL has not ended them.
@@ -173,12 +177,13 @@ pub(crate) enum LeftoverFate {
 }
 
 impl LeftoverFate {
-    const ALL: [Self; 4] = [Self::Awaited, Self::Stopped, Self::Interrupted, Self::Unkillable];
+    const ALL: [Self; 5] = [Self::Awaited, Self::Stopped, Self::Unfinished, Self::Interrupted, Self::Unkillable];
 
     const fn word(self) -> &'static str {
         match self {
             Self::Awaited => "awaited",
             Self::Stopped => "stopped",
+            Self::Unfinished => "unfinished",
             Self::Interrupted => "interrupted",
             Self::Unkillable => "unkillable",
         }
@@ -200,6 +205,10 @@ impl LeftoverReport {
         match self.fate {
             LeftoverFate::Awaited => format!("has ended after a signal; waiting for its processes to end too: {names}"),
             LeftoverFate::Stopped => format!("has left processes behind, which are stopped now: {names}"),
+            LeftoverFate::Unfinished => format!(
+                "has left processes behind, which are stopped now: {names}; their work may be unfinished, so exit code 0 \
+                 becomes {UNFINISHED}; make the command wait for them or end them; see docs/exec.md"
+            ),
             LeftoverFate::Interrupted => {
                 format!("is running out of time to stop, so these processes now get their first SIGTERM: {names}")
             }

@@ -99,7 +99,7 @@ fn the_next_run_does_not_start_beside_the_daemons_of_a_command_that_has_exited()
         ensure!(!output.contains("overlap"));
         Ok(output.contains("ran"))
     })?;
-    ensure!(first.wait_exit()?.success());
+    ensure!(first.wait_exit()?.code() == Some(75), "one of them was still in the session of the command");
     Ok(())
 }
 

@@ -107,6 +107,47 @@ fn the_end_of_a_pipe_finishes_its_work() -> Result<()> {
 }
 
 #[test]
+fn a_run_fails_if_a_process_of_its_session_must_be_stopped() -> Result<()> {
+    // bash gives a job its own process group with `set -m`, but no session.
+    let scripts = [
+        ("bash -c 'echo data | tee >(echo $BASHPID >pid; exec sleep 1000) >/dev/null'", 75),
+        ("bash -c 'set -m; nohup sleep 1000 >/dev/null 2>&1 & echo $! >pid'", 75),
+        ("for _ in 1 2 3 4 5; do setsid sleep 1000 & done; sleep 1000 & echo $! >pid", 75),
+        ("setsid sleep 1000 & echo $! >pid", 0),
+    ];
+    let all = [LOCK, ONCE].into_iter().flat_map(|command| scripts.map(|(script, code)| (command, script, code)));
+    each(all.chain([(EXEC, LEAVES_DAEMON, 0)]), |(command, script, code)| {
+        let scene = Scene::new(command)?;
+        scene.expect_end(&mut scene.start(":", script)?, Code(code))?;
+        let (said, pid) = (scene.read("said"), scene.read("pid"));
+        let is_named = said.contains(&format!("which are stopped now: sleep (pid {})", pid.trim()));
+        ensure!(is_named && said.contains("exit code 0 becomes 75") == (code == 75), "{said}");
+        if command == ONCE {
+            scene.start(":", "true")?.wait_exit()?;
+            let said = scene.read("said");
+            ensure!(said.contains("failed with exit code 75; no success is recorded") == (code == 75), "{said}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn the_script_in_the_manual_waits_for_its_children_and_keeps_the_exit_code() -> Result<()> {
+    let (_, rest) = include_str!("../../docs/exec.md").split_once("```sh name=children\n").context("no example")?;
+    let (advice, _) = rest.split_once("```").context("no end of the example")?;
+    each([(LOCK, 0), (ONCE, 0), (LOCK, 3)], |(command, code)| {
+        let scene = Scene::new(command)?;
+        write_program(&scene.path("dump"), &format!("#!/bin/sh\necho data; exit {code}"))?;
+        // It needs longer than the time of a process that is left behind.
+        write_program(&scene.path("upload"), "#!/bin/sh\nsleep 8; cat >book")?;
+        fs::write(scene.path("advice"), advice)?;
+        scene.expect_end(&mut scene.start("export PATH=$PATH:.", "exec bash advice")?, Code(code))?;
+        ensure!(scene.book() == ["data"] && !scene.read("said").contains("behind"), "{}", scene.read("said"));
+        Ok(())
+    })
+}
+
+#[test]
 fn the_pipe_in_the_manual_outlives_a_stop_and_keeps_the_exit_code() -> Result<()> {
     let (_, rest) = include_str!("../../docs/exec.md").split_once("```sh name=pipe\n").context("no example")?;
     let (advice, _) = rest.split_once("```").context("no end of the example")?;

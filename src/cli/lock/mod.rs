@@ -28,8 +28,9 @@ pub const USAGE: &str = "bellwether lock <NAME> [OPTIONS] -- <COMMAND> [ARGUMENT
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
 bellwether lock waits until it has acquired the named lock, runs the command, and releases the lock when all of the \
-command's processes have exited. Background processes that outlive the command are stopped after 5s. If the lock is \
-lost, the command gets SIGTERM, and a watchdog process kills it before the next holder can start.
+command's processes have exited. Background processes that outlive the command are stopped after 5s. Exit code 0 then \
+becomes 75, unless they are daemons with a session of their own. If the lock is lost, the command gets \
+SIGTERM, and a watchdog process kills it before the next holder can start.
 
 The command inherits standard input, but has no controlling terminal. It gets the environment variables \
 BELLWETHER_TERM and BELLWETHER_EPOCH (together the fencing token), and BELLWETHER_INDEX (a number that tells \
@@ -38,7 +39,8 @@ concurrent holders apart if you use --of).
 Exit codes:
   64     A flag or an environment variable is invalid, a permission in the store is missing, or the
          lock would exceed a limit.
-  75     The lock was not acquired within --wait, or was lost while the command ran.
+  75     The lock was not acquired within --wait, or was lost while the command ran, or a
+         background process of the command had to be stopped.
   124    The command was stopped because it reached --max-run.
   126    The command cannot be executed.
   127    The command was not found.
