@@ -2351,8 +2351,8 @@ components:
         report:
           type: string
           description: >-
-            A message that a run has failed, was lost, hangs or was missed. Log it or alert somebody, because no other invocation gets
-            this message.
+            A message that a run has failed, was lost, hangs or was missed, or that this one is skipped because it comes too soon after a
+            run with another schedule or time zone. Log it or alert somebody, because no other invocation gets this message.
         warning:
           type: string
           description: >-

@@ -222,6 +222,8 @@ pub enum Sabotage {
     NoRunReport,
     /// A start takes the current time as its scheduled time, although it knows the schedule.
     NoSchedule,
+    /// Each later scheduled time gets a run, also shortly after a run that had another schedule.
+    NoScheduleCheck,
     /// A retry takes a run for alive because its last renewal is recent.
     NoRetryWatch,
     /// A process decides by a job's record as it is, although it has seen a later write that a failover has lost.

@@ -205,6 +205,11 @@ impl StartAnswer {
                     None => self.who_has("this run"),
                 }
             }
+            StartDecision::NotYours(RefusalReason::OtherSchedule) => format!(
+                "the run for {} is left out, because it is too soon after a run with another schedule or time zone: {}",
+                seconds(self.slot),
+                self.who_has(&its_run)
+            ),
             StartDecision::NotYours(RefusalReason::StillRunning) => {
                 format!("{STILL_RUNNING}: {by} began it at {since}; this one is skipped")
             }
@@ -330,8 +335,8 @@ pub(super) fn warning_text(last: &JobRecord, ask: &StartRequest) -> Option<Strin
 fn other_schedule(last: &JobRecord, ask: &StartRequest) -> Option<String> {
     let (its, mine) = last.times().zip(ask.times()).filter(|(its, mine)| rules::schedules_differ(*its, *mine))?;
     Some(format!(
-        "{} has the scheduled times {}, and this start has {}, so the job can run once for each of the two; unless the \
-         schedule has just been changed, give all machines the same --schedule and --timezone",
+        "{} has the scheduled times {}, and this start has {}, so they do not agree on when the job is due; unless \
+         the schedule has just been changed, give all machines the same --schedule and --timezone",
         last.by,
         its.map(seconds).join(", "),
         mine.map(seconds).join(", "),

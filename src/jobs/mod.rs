@@ -19,8 +19,8 @@ use crate::clock;
 use crate::election::{Holder, RecordSpec};
 use crate::ids::Identity;
 use crate::once::{
-    self, Ending, JOBS_MAX, JobMemory, JobName, JobObstacle, JobRecord, JobRequest, JobStep, JobTask, JobWrite, RunId,
-    RunState, StartDecision, StartRequest, TRIES_MAX,
+    self, Ending, JOBS_MAX, JobMemory, JobName, JobObstacle, JobRecord, JobRequest, JobStep, JobTask, JobWrite,
+    RefusalReason, RunId, RunState, StartDecision, StartRequest, TRIES_MAX,
 };
 use crate::records::{Lookup, Stored};
 use crate::stores::contract::{ConditionalWrite, NamedRecord, Records, Store, StoreError, WritePurpose};
@@ -176,6 +176,12 @@ impl Jobs {
             report,
             warning,
         };
+        // This may be the first time of a new schedule, so it must not be left out in silence.
+        if decision == StartDecision::NotYours(RefusalReason::OtherSchedule) {
+            let report = answer.why_not().into_iter().chain(answer.report.take()).collect::<Vec<_>>().join("; ");
+            warn!(%job, report, warning = answer.warning, "a scheduled job needs attention");
+            answer.report = Some(report);
+        }
         let other_command = answer.other_command_warning(self.memory().identity());
         for warning in other_command.into_iter().chain(answer.late_warning(job, now)) {
             // A start that watches the run asks many times.

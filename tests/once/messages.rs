@@ -10,9 +10,18 @@ use support::sidecar::Lock;
 
 use crate::fixture::{BINARY, OnceFixture, TTL, begin, expect, finish, once};
 
-/// A start of a daily job that was last due this many hours ago. Fewer hours make a later scheduled time.
+/// A start of a daily job that was last due this many hours ago.
 fn due(fixture: &OnceFixture, hours: i64) -> impl Fn(&str, &[&str], &str) -> Command {
-    let schedule = (Timestamp::now() - SignedDuration::from_hours(hours)).strftime("%M %H * * *").to_string();
+    scheduled(fixture, SignedDuration::from_hours(hours), "%M %H * * *")
+}
+
+/// A start of that job for a later time. The job has become hourly, so that no day has to pass.
+fn due_next(fixture: &OnceFixture) -> impl Fn(&str, &[&str], &str) -> Command {
+    scheduled(fixture, SignedDuration::ZERO, "%M * * * *")
+}
+
+fn scheduled(fixture: &OnceFixture, ago: SignedDuration, pattern: &str) -> impl Fn(&str, &[&str], &str) -> Command {
+    let schedule = (Timestamp::now() - ago).strftime(pattern).to_string();
     move |machine, more, script| {
         let line = ["nightly", "--schedule", &schedule, "--timezone", "UTC"];
         let mut command = fixture.crontab(machine, &[&line, more].concat(), script);
@@ -30,7 +39,7 @@ fn status(fixture: &OnceFixture) -> Result<String> {
 #[test]
 fn a_failed_run_is_reported_once_and_can_be_repeated() -> Result<()> {
     let fixture = OnceFixture::new()?;
-    let (night, next) = (due(&fixture, 13), due(&fixture, 1));
+    let (night, next) = (due(&fixture, 13), due_next(&fixture));
     let work = "echo $BELLWETHER_SLOT >>$BOOK";
     expect(night("a", &[], &format!("{work}; exit 7")), 7, "")?;
     expect(night("b", &[], work), 75, "on a failed with exit code 7")?;
@@ -47,7 +56,7 @@ fn a_failed_run_is_reported_once_and_can_be_repeated() -> Result<()> {
 fn max_run_ends_a_command_and_the_next_run_reports_it() -> Result<()> {
     let fixture = OnceFixture::new()?;
     expect(due(&fixture, 2)("a", &["--max-run", "200ms"], "sleep 600"), 124, "has reached --max-run 200ms")?;
-    expect(due(&fixture, 1)("b", &[], "echo ran >>$BOOK"), 75, "failed with exit code 124")?;
+    expect(due_next(&fixture)("b", &[], "echo ran >>$BOOK"), 75, "failed with exit code 124")?;
     ensure!(fixture.book() == ["ran"]);
     Ok(())
 }
@@ -56,7 +65,7 @@ fn max_run_ends_a_command_and_the_next_run_reports_it() -> Result<()> {
 #[tokio::test]
 async fn a_run_that_hangs_and_then_dies_is_reported_each_time_once() -> Result<()> {
     let fixture = OnceFixture::on(Lock::Etcd).await?;
-    let (night, next) = (due(&fixture, 2), due(&fixture, 1));
+    let (night, next) = (due(&fixture, 2), due_next(&fixture));
     let mut first = begin(night("a", &["--lease-ttl", TTL], "echo begun >>$BOOK; sleep 600"))?;
     fixture.wait_for_lines(1)?;
     expect(next("b", &[], "false"), 75, "on a is still running, so the run for")?;
@@ -90,7 +99,7 @@ fn two_commands_of_one_machine_for_one_scheduled_time_get_a_warning() -> Result<
     }
     // An argument may contain the date.
     expect(due(&fixture, 2)("a", &[], ": monday"), 0, "")?;
-    let (_, _, said) = finish(due(&fixture, 1)("a", &[], ": tuesday"))?;
+    let (_, _, said) = finish(due_next(&fixture)("a", &[], ": tuesday"))?;
     ensure!(!said.contains("different command"), "{said}");
     Ok(())
 }

@@ -18,7 +18,8 @@ const WORK: &str = "echo $BELLWETHER_SLOT $BELLWETHER_START >>$BOOK";
 /// Runs until the book is removed.
 const LONG_WORK: &str = "echo begun >>$BOOK; while [ -e $BOOK ]; do sleep 0.05; done";
 
-/// The starts of a daily job that was last due this many hours ago. Without `api` they ask the store.
+/// The starts of a daily job that was last due this many hours ago. Without `api` they ask the store. A time that is more
+/// than half a day later counts as the next one.
 fn due(fixture: &OnceFixture, hours: i64, api: Option<&str>) -> impl Fn(&[&str], &str) -> Command {
     // All starts of a test need the same schedule, also if a new minute begins.
     static BEGAN: LazyLock<Timestamp> = LazyLock::new(Timestamp::now);
@@ -56,7 +57,7 @@ pub fn a_failed_run_is_repeated_until_it_succeeds(fixture: &OnceFixture) -> Resu
 #[test]
 fn the_exit_code_is_about_this_scheduled_time_only() -> Result<()> {
     let fixture = OnceFixture::new()?;
-    let (night, next) = (due(&fixture, 2, None), due(&fixture, 1, None));
+    let (night, next) = (due(&fixture, 14, None), due(&fixture, 1, None));
     expect(night(&["--retry-failed", "--max-run", "200ms"], "sleep 600"), 124, "has reached --max-run")?;
     expect(night(&["--retry-failed"], "exit 3"), 3, "")?;
     expect(next(&["--retry-failed"], WORK), 0, "failed with exit code 3")?;
@@ -70,7 +71,7 @@ fn every_retry_fails_while_the_run_of_an_earlier_time_hangs() -> Result<()> {
     let fixture = OnceFixture::new()?;
     let sidecar = fixture.sidecar("web-0", &[])?;
     let api = api(&sidecar);
-    let (night, next) = (due(&fixture, 2, Some(&api)), due(&fixture, 1, Some(&api)));
+    let (night, next) = (due(&fixture, 14, Some(&api)), due(&fixture, 1, Some(&api)));
     let _hangs = begin(night(&[], LONG_WORK))?;
     fixture.wait_for_lines(1)?;
     expect(next(&["--retry-failed"], WORK), 75, "is still running, so the run for")?;

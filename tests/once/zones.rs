@@ -2,10 +2,12 @@
 
 use std::fs;
 use std::process::Command;
+use std::sync::LazyLock;
 
 use anyhow::{Result, ensure};
+use jiff::Timestamp;
 
-use crate::fixture::{BINARY, OnceFixture, expect, finish};
+use crate::fixture::{BINARY, OnceFixture, expect, finish, once};
 
 fn yearly(fixture: &OnceFixture, job: &str, more: &[&str], variables: &[(&str, &str)]) -> Command {
     let mut line = fixture.crontab("a", &[&[job, "--schedule", "@yearly"], more].concat(), "true");
@@ -28,17 +30,44 @@ fn cron_tz_is_named_if_it_gives_other_times_than_the_zone_that_is_used() -> Resu
     Ok(())
 }
 
+/// A daily job on a machine in this zone. Its last scheduled time in UTC was six hours ago, so that the last ones of the
+/// neighbouring zones belong to the same day.
+fn daily(zone: &str, more: &[&str], start: impl Fn(&[&str]) -> Command) -> Command {
+    static HOUR: LazyLock<i64> = LazyLock::new(|| (Timestamp::now().as_second() / 3600 - 6) % 24);
+    let mut line = start(&[&["report", "--schedule", &format!("0 {} * * *", *HOUR)], more].concat());
+    line.env_remove("CRON_TZ").env("TZ", zone);
+    line
+}
+
 #[test]
-fn a_start_in_another_zone_than_the_last_run_warns_and_names_its_time_and_zone() -> Result<()> {
-    let fixture = OnceFixture::new()?;
-    for (job, first, second, time) in [
-        ("west", "Europe/Berlin", "America/New_York", "-01-01T00:00:00-05:00 in the time zone America/New_York"),
-        ("east", "America/New_York", "Europe/Berlin", "-01-01T00:00:00+01:00 in the time zone Europe/Berlin"),
-    ] {
-        expect(yearly(&fixture, job, &[], &[("TZ", first)]), 0, "")?;
-        expect(yearly(&fixture, job, &["--timezone", first], &[("TZ", second)]), 0, "")?;
-        let (code, _, said) = finish(yearly(&fixture, job, &[], &[("TZ", second)]))?;
-        ensure!(code == 0 && said.contains("the same --schedule and --timezone") && said.contains(time), "{said}");
+fn the_same_line_in_two_zones_runs_once_and_says_why() -> Result<()> {
+    const LEFT_OUT: &str = "is left out, because it is too soon after a run with another schedule or time zone";
+    for uses_sidecar in [false, true] {
+        let fixture = OnceFixture::new()?;
+        let sidecar = fixture.sidecar("b", &[])?;
+        let api = format!("http://{}", sidecar.http());
+        let start = |arguments: &[&str]| {
+            let mut line =
+                if uses_sidecar { once(&[arguments, &["--api", &api]].concat()) } else { fixture.once("a", arguments) };
+            line.args(["--", "/bin/sh", "-c", "echo $TZ >>$0"]).arg(fixture.path("book"));
+            line
+        };
+        expect(daily("UTC", &[], start), 0, "")?;
+        expect(daily("Etc/GMT+1", &["--timezone", "UTC"], start), 0, "")?;
+        for (zone, more, expected) in
+            [("Etc/GMT-1", &[][..], 0), ("Etc/GMT+1", &[], 75), ("Etc/GMT+1", &["--retry-failed"], 75)]
+        {
+            let (code, _, said) = finish(daily(zone, more, start))?;
+            let names_zone = said.contains("the same --schedule and --timezone") && said.contains(zone);
+            let says_why = said.contains(LEFT_OUT) && said.contains("add --again");
+            ensure!(code == expected && names_zone && says_why == (code == 75), "{zone}: {code} {said}");
+        }
+        ensure!(fixture.book() == ["UTC"], "{:?}", fixture.book());
+        if uses_sidecar {
+            sidecar.wait_for_log(LEFT_OUT)?;
+        }
+        expect(daily("Etc/GMT+1", &["--again"], start), 0, "the same --schedule and --timezone")?;
+        ensure!(fixture.book() == ["UTC", "Etc/GMT+1"], "{:?}", fixture.book());
     }
     Ok(())
 }

@@ -55,6 +55,8 @@ pub enum RefusalReason {
     TakenForNow(Duration),
     /// Another start has a later scheduled time.
     Passed,
+    /// The last run had another schedule, and its time is so shortly before this one that both stand for the same run.
+    OtherSchedule,
     /// The command of the last run still runs.
     StillRunning,
     /// The run cannot be repeated before this time: its machine may be cut off, and not dead.
@@ -78,7 +80,12 @@ impl RefusalReason {
     pub const fn look_again_in(self) -> Option<Duration> {
         match self {
             Self::TakenForNow(after) => Some(after),
-            Self::Taken | Self::Passed | Self::StillRunning | Self::MayRunUntil(_) | Self::Over => None,
+            Self::Taken
+            | Self::Passed
+            | Self::OtherSchedule
+            | Self::StillRunning
+            | Self::MayRunUntil(_)
+            | Self::Over => None,
         }
     }
 }
@@ -147,6 +154,9 @@ impl Question<'_> {
             return StartVerdict::Unknown(UnknownStartReason::InFuture);
         }
         match order {
+            Ordering::Greater if !ask.again && self.follows_other_schedule() => {
+                StartVerdict::NotYours(RefusalReason::OtherSchedule)
+            }
             Ordering::Greater => self.next_time(),
             // The request has waited too long.
             Ordering::Less => StartVerdict::NotYours(RefusalReason::Passed),
@@ -161,6 +171,14 @@ impl Question<'_> {
     /// Whether the request is for an earlier scheduled time than `other`, for the same one, or for a later one.
     fn compared_with(&self, other: WallTime) -> Ordering {
         self.ask.compare(self.slot, other)
+    }
+
+    /// Whether this later time is most likely the last run's, as a machine in another time zone reads it. Half of the
+    /// shorter interval keeps the next time of either schedule free, so the job goes on whichever machine is left.
+    fn follows_other_schedule(&self) -> bool {
+        let Self { ask, slot, last, .. } = *self;
+        let differ = last.times().zip(ask.times()).is_some_and(|(its, mine)| schedules_differ(its, mine));
+        differ && slot.since(last.slot) <= ask.every.min(last.every).half() && !Sabotage::NoScheduleCheck.is_on()
     }
 
     fn renew(&self, keep_alive: KeepAlive) -> StartVerdict {

@@ -36,7 +36,8 @@ pub const AFTER_HELP: &str = "\
 bellwether once is not a scheduler, so put the same line into the crontab of every machine. At each scheduled time, \
 one invocation runs the job, whether or not its machine is the leader. The other invocations skip the job and exit \
 with 0, without output. If an earlier run failed, hangs, was missed or was lost (interrupted, for example by a \
-crash), the first invocation that notices reports the problem and exits with 75.
+crash), the first invocation that notices reports the problem and exits with 75. An invocation also skips the job and \
+exits with 75 if the last run had another schedule or time zone, and was due at most half an interval earlier.
 
 With --retry-failed, an invocation repeats a run that has failed. If the job is still running elsewhere, the \
 invocation waits for the result, and exits with 0 only once the job has succeeded. After a lost run it exits with 75, \

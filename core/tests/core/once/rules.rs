@@ -219,8 +219,79 @@ fn a_missed_time_is_reported_and_a_changed_schedule_is_not() {
     let report =
         |hours: [i64; 3]| begun(ask(&host(2), &scheduled(2, hours), first_look(&record), at(hours[1] * HOUR))).report;
     assert_eq!(report([24, 48, 72]).map(|it| (it.missed_after, it.up_to)), Some((Some(at(0)), at(48 * HOUR))));
-    for changed in [[-18, 6, 30], [5, 6, 7], [0, 168, 336]] {
+    for changed in [[-6, 18, 42], [5, 6, 7], [0, 168, 336]] {
         assert_eq!(report(changed), None, "{changed:?}");
+    }
+}
+
+/// The hours at which a job runs within five days, if each machine starts it at these hours of each day.
+fn runs_of(machines: &[&[i64]]) -> Vec<i64> {
+    let mut starts = Vec::new();
+    for hours in machines {
+        let times: Vec<i64> = (-1..6).flat_map(|day| hours.iter().map(move |hour| day * 24 + hour)).collect();
+        starts.extend(times.windows(3).map(|it| [it[0], it[1], it[2]]).filter(|it| (0..5 * 24).contains(&it[1])));
+    }
+    starts.sort_by_key(|times| times[1]);
+    let (mut record, mut runs) = (None, Vec::new());
+    for (run, times) in (1..).zip(starts) {
+        let seen = ObservedJob { record: record.as_ref(), ..ObservedJob::default() };
+        if let StartVerdict::Begin(next) = ask(&host(1), &scheduled(run, times), seen, at(times[1] * HOUR)) {
+            assert_eq!(next.report, None, "no time is missed");
+            record = Some(next);
+            runs.push(times[1]);
+        }
+    }
+    runs
+}
+
+#[test]
+fn a_daily_job_runs_once_a_day_whatever_the_zones_of_its_machines() {
+    for other in 0..24 {
+        let runs = runs_of(&[&[0], &[other]]);
+        // A machine that is more than half a day behind is nearer to the next day, whose run it then has.
+        let first_regular = usize::from(other > 12);
+        assert!(runs[first_regular..].windows(2).all(|pair| pair[1] - pair[0] == 24), "{other}: {runs:?}");
+        assert_eq!(runs.len(), 5 + first_regular, "{other}: {runs:?}");
+    }
+    assert_eq!(runs_of(&[&[8, 13], &[9, 14]])[..4], [8, 13, 32, 37]);
+    assert_eq!(runs_of(&[&[2, 3], &[2, 3]])[..4], [2, 3, 26, 27], "one schedule keeps all its times");
+}
+
+#[cfg(feature = "sabotage")]
+#[test]
+fn control_without_comparing_schedules_a_daily_job_runs_once_in_each_zone() {
+    use bellwether_core::protections::Sabotage;
+    Sabotage::turn_on(Some(Sabotage::NoScheduleCheck));
+    let runs = runs_of(&[&[2], &[3]]);
+    Sabotage::turn_on(None);
+    assert_eq!(runs[..4], [2, 3, 26, 27]);
+}
+
+#[test]
+fn another_schedule_gets_no_run_within_half_the_shorter_interval_unless_it_asks_again() {
+    let record = taken(&scheduled(1, [-24, 0, 24]));
+    for (hours, is_refused) in [
+        ([-23, 1, 25], true),
+        ([-12, 12, 36], true),
+        ([-11, 13, 37], false),
+        // The clocks of only one zone change.
+        ([-22, 1, 25], true),
+        ([0, 23, 47], false),
+        // The job becomes hourly, or weekly.
+        ([0, 1, 2], false),
+        ([-156, 12, 180], true),
+        ([-155, 13, 181], false),
+        // The machine of the last run has gone.
+        ([1, 25, 49], false),
+    ] {
+        let (start, now) = (scheduled(2, hours), at(hours[1] * HOUR));
+        let verdict = ask(&host(2), &start, first_look(&record), now);
+        if is_refused {
+            assert_eq!(verdict, StartVerdict::NotYours(RefusalReason::OtherSchedule), "{hours:?}");
+        } else {
+            assert_eq!(begun(verdict).slot, now, "{hours:?}");
+        }
+        assert_eq!(begun(ask(&host(2), &StartRequest { again: true, ..start }, first_look(&record), now)).slot, now);
     }
 }
 
