@@ -1,11 +1,12 @@
-//! Shells, cron and services on one machine. Each process has a mount namespace, so that `/tmp` and `/var/lib` are the
-//! test's own folders, and a user namespace, in which it is root.
+//! Shells, cron and services on one machine. Each process has a mount namespace, so that `/tmp`, `/var/tmp` and
+//! `/var/lib` are the test's own folders, and a user namespace, in which it is root.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
+use std::thread;
 
 use anyhow::Result;
-use support::{Sidecar, SidecarOptions};
+use support::{Sidecar, SidecarOptions, released};
 
 use crate::fixture::{Election, LONG_LEASE, PROGRAM, run, sidecar};
 
@@ -15,20 +16,26 @@ const PRIVATE_TMP: &str = "systemd-private-0a1b-bellwether.service-Xy12/tmp";
 
 /// Writes a script that runs the shell commands `first`, and then the program, with this folder as its `/tmp`.
 fn program(election: &Election, name: &str, tmp: &str, first: &str) -> Result<String> {
-    let (script, tmp, lib) = (election.path(name), election.path(tmp), election.path("lib"));
-    fs::create_dir_all(&tmp)?;
-    fs::create_dir_all(&lib)?;
-    let inside =
-        format!("mount --bind \"{lib}\" /var/lib; mount --bind \"{tmp}\" /tmp; {first}\nexec /proc/self/fd/3 \"$@\"");
-    write_script(&script, &inside)?;
+    version(election, PROGRAM, name, tmp, first)
+}
+
+/// The same for this binary.
+fn version(election: &Election, binary: &str, name: &str, tmp: &str, first: &str) -> Result<String> {
+    let [script, tmp, var] = [name, tmp, "var"].map(|name| election.path(name));
+    for folder in [&tmp, &election.path("var/lib"), &election.path("var/tmp")] {
+        fs::create_dir_all(folder)?;
+    }
+    // The test's folder may be below either of the two, so the shell enters it first.
+    let mounts = format!("cd \"{var}\"; mount --bind \"{tmp}\" /tmp; mount --no-canonicalize --bind . /var; cd /");
+    write_script(&script, binary, &format!("{mounts}; {first}\nexec /proc/self/fd/3 \"$@\""))?;
     Ok(script)
 }
 
 /// The script runs the shell commands `inside` in new namespaces. They find the program in `/proc/self/fd/3`,
 /// because its path may be covered there, or lead through the home of another user.
-fn write_script(script: &str, inside: &str) -> Result<()> {
+fn write_script(script: &str, binary: &str, inside: &str) -> Result<()> {
     let namespaces = support::namespaces::with_own_users()?.join(" ");
-    fs::write(script, format!("#!/bin/sh\nexec unshare {namespaces} sh -ec '{inside}' sh \"$@\" 3<'{PROGRAM}'\n"))?;
+    fs::write(script, format!("#!/bin/sh\nexec unshare {namespaces} sh -ec '{inside}' sh \"$@\" 3<'{binary}'\n"))?;
     Ok(fs::set_permissions(script, Permissions::from_mode(0o755))?)
 }
 
@@ -61,7 +68,7 @@ fn a_shell_and_cron_join_the_packaged_service_or_are_refused() -> Result<()> {
         service = service.with_env(name, &value.replace("%t", "/tmp").replace("%S", "/var/lib"));
     }
     let (mut service, _) = Sidecar::start_leader(&service)?;
-    for file in fs::read_dir(election.path("lib/bellwether"))? {
+    for file in fs::read_dir(election.path("var/lib/bellwether"))? {
         let mode = file?.metadata().map_or(0o644, |about| about.permissions().mode());
         assert_eq!(mode & 0o777, 0o644, "other users can read it");
     }
@@ -133,6 +140,85 @@ fn a_lock_without_its_lock_dir_is_refused_if_only_locks_use_the_folder_of_the_se
     Ok(())
 }
 
+/// The flags of an election in the default folder.
+const DEFAULT_FOLDER: [&str; 6] = ["--lock", "file", "--namespace", "default", "--election", "test"];
+
+/// Starts a daily job, which prints `ran`.
+fn daily_job(program: &str, name: &str, flags: &[&str]) -> Result<(Option<i32>, String)> {
+    let job = ["once", name, "--every", "1d", "--lease-ttl", "5m"];
+    run(program, &[&job[..], &DEFAULT_FOLDER, flags, &["--", "/bin/echo", "ran"]].concat())
+}
+
+/// Whether that start runs the job. It must not fail.
+fn runs(program: &str, name: &str) -> Result<bool> {
+    let (code, said) = daily_job(program, name, &[])?;
+    assert!(code == Some(0) && ["", "ran\n"].contains(&said.as_str()), "{code:?}: {said}");
+    Ok(!said.is_empty())
+}
+
+fn reboot(election: &Election) -> Result<()> {
+    Ok(fs::remove_dir_all(election.path("tmp/bellwether-0"))?)
+}
+
+#[test]
+fn the_record_of_a_job_in_the_default_folder_survives_a_reboot_until_it_is_forgotten() -> Result<()> {
+    let election = Election::new()?;
+    let cron = program(&election, "cron", "tmp", "")?;
+    let shell = program(&election, "shell", "tmp", "export HOME=/nonexistent TMPDIR=/var/lib")?;
+    assert!(runs(&cron, "report")?);
+    reboot(&election)?;
+    let (_, status) = run(&shell, &[&["status", "--from", "store", "--timeout", "1m"][..], &DEFAULT_FOLDER].concat())?;
+    assert!(status.contains("report") && status.contains("exit code 0"), "{status}");
+    let (sidecar, _) = Sidecar::start_leader(&sidecar(&shell, "shell").with(&LONG_LEASE))?;
+    assert_eq!(sidecar.request("GET", "/once", &[])?.json()["jobs"][0]["exit_code"], 0);
+    drop(sidecar);
+    assert!(!runs(&shell, "report")?);
+
+    reboot(&election)?;
+    assert_eq!(run(&shell, &[&["once", "report", "--forget"][..], &DEFAULT_FOLDER].concat())?.0, Some(0));
+    assert!(runs(&cron, "report")?);
+    Ok(())
+}
+
+#[test]
+fn no_job_starts_if_other_users_control_the_copies_of_the_records() -> Result<()> {
+    let election = Election::new()?;
+    let cron = program(&election, "cron", "tmp", "mkdir -p -m 777 /var/tmp/bellwether-0")?;
+    let (code, said) = daily_job(&cron, "report", &["--wait", "1s"])?;
+    let names_cause =
+        said.contains("--lock-dir") && said.contains("/var/tmp/bellwether-0 can be written by other users");
+    assert!(code == Some(75) && names_cause && !said.contains("ran\n"), "{said}");
+    fs::remove_dir(election.path("var/tmp/bellwether-0"))?;
+    assert!(runs(&program(&election, "cron", "tmp", "")?, "report")?, "the refusal has not used up the run");
+    Ok(())
+}
+
+mod slow {
+    use super::*;
+
+    #[test]
+    fn the_released_program_shares_the_jobs_of_the_default_folder() -> Result<()> {
+        let Some(released) = released::program() else { return support::skip(released::MISSING) };
+        let election = Election::new()?;
+        let old = version(&election, &released.to_string_lossy(), "old", "tmp", "")?;
+        let new = program(&election, "new", "tmp", "")?;
+        assert!(runs(&old, "update")? && !runs(&new, "update")?);
+        assert!(runs(&new, "rollback")? && !runs(&old, "rollback")?);
+        let ran = thread::scope(|threads| {
+            let starts: Vec<_> =
+                [&old, &new].repeat(4).into_iter().map(|it| threads.spawn(|| runs(it, "race"))).collect();
+            starts.into_iter().map(|start| start.join().expect("a start does not panic")).collect::<Result<Vec<_>>>()
+        })?;
+        assert_eq!(ran.into_iter().filter(|ran| *ran).count(), 1);
+
+        reboot(&election)?;
+        for job in ["update", "rollback"] {
+            assert!(!runs(&new, job)? && !runs(&old, job)?, "{job}");
+        }
+        Ok(())
+    }
+}
+
 /// Writes a script that runs the program with a root folder of its own, and with a volume at `/volume`.
 fn container(election: &Election) -> Result<String> {
     let (script, root) = (election.path("container"), election.path("root"));
@@ -146,7 +232,7 @@ fn container(election: &Election) -> Result<String> {
          done
          exec /usr/sbin/chroot . /proc/self/fd/3 \"$@\""
     );
-    write_script(&script, &inside)?;
+    write_script(&script, PROGRAM, &inside)?;
     Ok(script)
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use nix::libc;
 use nix::sys::statfs::fstatfs;
-use nix::unistd::geteuid;
+use nix::unistd::{AccessFlags, access, geteuid};
 
 use super::fault::{FolderFault, MOVE_ALL};
 use super::folder::Folder;
@@ -16,6 +16,8 @@ use super::names::Names;
 
 /// `--lock-dir` of the packaged service.
 const SERVICE_FOLDER: &str = "/var/lib/bellwether";
+/// Every user can write there, and it outlasts a reboot. A home can be missing, read-only, or shared between machines.
+const LASTING_TMP: &str = "/var/tmp";
 
 /// The file systems that other machines can change, by their numbers in statfs(2). There a read may come from a cache,
 /// and a `flock` may be invisible to others.
@@ -44,6 +46,8 @@ pub(super) struct Location {
     pub(super) path: PathBuf,
     pub(super) names: Names,
     origin: Origin,
+    /// The folder with a copy of each job's record, if a reboot may empty this one.
+    pub(super) copies: Option<Box<Location>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,13 +60,22 @@ enum Origin {
 
 impl Location {
     pub(super) const fn given(path: PathBuf, names: Names) -> Self {
-        Self { path, names, origin: Origin::Given }
+        Self { path, names, origin: Origin::Given, copies: None }
     }
 
-    /// It does not follow `TMPDIR`, because a shell and a cron job must agree on it.
+    /// It follows neither `TMPDIR` nor `HOME`, because a shell and a cron job must agree on it.
     pub(super) fn default_for(names: Names) -> Self {
-        let origin = if Mounts::read().have_private_tmp() { Origin::PrivateTmp } else { Origin::Default };
-        Self { path: format!("/tmp/bellwether-{}", geteuid()).into(), names, origin }
+        let mounts = Mounts::read();
+        let origin = if mounts.have_private_tmp() { Origin::PrivateTmp } else { Origin::Default };
+        let below = |parent: &str, copies| Self {
+            path: format!("{parent}/bellwether-{}", geteuid()).into(),
+            names: names.clone(),
+            origin,
+            copies,
+        };
+        // Many images have no such folder, or a read-only one. What outlasts a container is decided by its volumes.
+        let has_copies = !mounts.are_of_a_container() || access(LASTING_TMP, AccessFlags::W_OK).is_ok();
+        below("/tmp", has_copies.then(|| Box::new(below(LASTING_TMP, None))))
     }
 
     /// Opens the folder, and creates it if it is missing. Each call does this again, because the folder may have been
@@ -79,6 +92,11 @@ impl Location {
             Err(ErrorKind::NotFound.into())
         });
         if is_missing { Ok(None) } else { opened.map(Some) }
+    }
+
+    /// The folder of the copies, for a reader that can do without it. Whoever starts a job is told of its faults.
+    pub(super) fn copies_if_usable(&self) -> Option<Folder<'_>> {
+        self.copies.as_ref()?.open_if_present().ok()?
     }
 
     fn open_or(&self, if_missing: impl FnOnce() -> io::Result<()>) -> Result<Folder<'_>, FolderFault> {
@@ -176,8 +194,12 @@ mod tests {
     #[test]
     fn a_default_folder_that_others_control_is_refused() {
         let tmp = tempfile::tempdir().expect("a temporary folder");
-        let location =
-            |name| Location { path: tmp.path().join(name), names: names("tests", "web"), origin: Origin::Default };
+        let location = |name| Location {
+            path: tmp.path().join(name),
+            names: names("tests", "web"),
+            origin: Origin::Default,
+            copies: None,
+        };
         let fault = |name| location(name).open().err().map(|fault| fault.to_string()).unwrap_or_default();
         assert_eq!(fault("own"), "");
         symlink("own", tmp.path().join("link")).expect("the folder is writable");

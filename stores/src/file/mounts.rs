@@ -29,7 +29,11 @@ impl Mounts {
     /// of a pod, but hardly on `/tmp`.
     pub(super) fn hide_in_container(&self, folder: &Path) -> bool {
         let is_own = |mount: Mount<'_>| mount.point == "/" || (mount.point, mount.file_system) == ("/tmp", "tmpfs");
-        self.of(Path::new("/")).is_some_and(|root| root.is_of_a_container()) && self.of(folder).is_some_and(is_own)
+        self.are_of_a_container() && self.of(folder).is_some_and(is_own)
+    }
+
+    pub(super) fn are_of_a_container(&self) -> bool {
+        self.of(Path::new("/")).is_some_and(|root| root.is_of_a_container())
     }
 
     /// The mount that holds a path without symbolic links. The last mount on a point hides the earlier ones.

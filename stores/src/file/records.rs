@@ -1,5 +1,9 @@
 //! Records by name, one file for each. A write waits for the disk: a run that a power cut erased would be repeated.
+//!
+//! A reboot may empty the default folder, so each record there has a copy in a second folder. Only the record decides
+//! which of two writes wins. The copy follows it before a call returns, and takes its place when it is missing.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::Deserialize;
@@ -15,6 +19,9 @@ use crate::ids::Revision;
 use crate::once::JobName;
 use crate::random::random;
 use crate::records::{Lookup, Stored, Version};
+
+/// A copy is written again only if another process has written it in the same millisecond, so a few tries are enough.
+const COPY_TRIES_MAX: usize = 8;
 
 /// They have threads of their own, so that they cannot delay a renewal of the lock.
 #[derive(Debug)]
@@ -39,47 +46,91 @@ impl RecordFiles {
 
     fn in_folder<T: Send + 'static>(
         &self,
-        operation: impl FnOnce(&Folder<'_>, &Names) -> Result<T, FolderFault> + Send + 'static,
+        operation: impl FnOnce(&Folder<'_>, &Location) -> Result<T, FolderFault> + Send + 'static,
     ) -> StoreCall<'_, T> {
         let location = Arc::clone(&self.location);
-        Box::pin(self.threads.run(move || Ok(operation(&location.open()?, &location.names)?)))
+        Box::pin(self.threads.run(move || Ok(operation(&location.open()?, &location)?)))
     }
 }
 
 impl Records for RecordFiles {
     fn read<'a>(&'a self, name: &'a JobName) -> StoreCall<'a, Lookup<Vec<u8>>> {
         let file = self.location.names.job(name);
-        self.in_folder(move |folder, _| Ok(Lookup::on_only_server(folder.read(&file)?.map(stored))))
+        self.in_folder(move |folder, location| {
+            Ok(Lookup::on_only_server(read_with_copy(folder, location, &file)?.map(stored)))
+        })
     }
 
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>> {
-        self.in_folder(|folder, names| Ok(read_all(folder, names, &folder.list(|file| names.job_in(file).is_some())?)))
+        self.in_folder(|folder, location| {
+            let (copies, names) = (location.copies_if_usable(), &location.names);
+            let folders: Vec<_> = [folder].into_iter().chain(&copies).collect();
+            Ok(read_all(&folders, names, &list_all(&folders, |file| names.job_in(file).is_some())?))
+        })
     }
 
     fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
         let (file, last) = (self.location.names.job(name), write.unchanged.version.clone());
         let new = content_of(&write.content, random()).into_bytes();
-        self.in_folder(move |folder, _| {
+        self.in_folder(move |folder, location| {
             let old = folder.read(&file)?;
             let is_written = old.as_deref().map(version_of) == last
                 && replace(folder, &file, old.as_deref(), &new, Survives::PowerCut)?;
+            if is_written && location.copies.is_some() {
+                read_with_copy(folder, location, &file)?;
+            }
             Ok(is_written.then(|| version_of(&new)))
         })
     }
 
     fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool> {
         let (file, version) = (self.location.names.job(name), version.clone());
-        self.in_folder(move |folder, _| match folder.read(&file)? {
-            Some(old) if version_of(&old) == version => remove(folder, &file, &old),
-            Some(_) | None => Ok(false),
+        self.in_folder(move |folder, location| {
+            let Some(old) = folder.read(&file)?.filter(|old| version_of(old) == version) else { return Ok(false) };
+            let is_removed = remove(folder, &file, &old)?;
+            if is_removed && let Some(copies) = &location.copies {
+                remove(&copies.open()?, &file, &old)?;
+            }
+            Ok(is_removed)
         })
     }
 }
 
-/// The election's records among `files`. One that cannot be read has no content.
-pub(super) fn read_all(folder: &Folder<'_>, names: &Names, files: &[String]) -> Vec<NamedRecord> {
-    let read = |file: &String| Some((names.job_in(file)?, stored(folder.read(file).unwrap_or(Some(Vec::new()))?)));
-    files.iter().filter_map(read).take(RECORDS_LISTED_MAX).collect()
+/// Reads a record, and makes it equal to its copy: a missing record is restored, and any other is copied.
+fn read_with_copy(folder: &Folder<'_>, location: &Location, file: &str) -> Result<Option<Vec<u8>>, FolderFault> {
+    let Some(copies) = &location.copies else { return folder.read(file) };
+    let copies = copies.open()?;
+    for _ in 0..COPY_TRIES_MAX {
+        // The copy is read first, so that a process that is frozen here cannot replace it with an older record.
+        let copy = copies.read(file)?;
+        match (folder.read(file)?, copy) {
+            (None, None) => return Ok(None),
+            (None, Some(copy)) => _ = replace(folder, file, None, &copy, Survives::PowerCut)?,
+            (Some(record), copy) => {
+                let copy = copy.as_deref();
+                if copy == Some(&record) || replace(&copies, file, copy, &record, Survives::PowerCut)? {
+                    return Ok(Some(record));
+                }
+            }
+        }
+    }
+    Err(FolderFault::disturbed(copies.path()))
+}
+
+/// The names that `is_wanted` accepts in any of the folders.
+pub(super) fn list_all(
+    folders: &[&Folder<'_>],
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<BTreeSet<String>, FolderFault> {
+    let lists: Result<Vec<_>, _> = folders.iter().map(|folder| folder.list(&is_wanted)).collect();
+    Ok(lists?.into_iter().flatten().collect())
+}
+
+/// The election's records among `files`, each from the first folder that has it. One that cannot be read has no content.
+pub(super) fn read_all(folders: &[&Folder<'_>], names: &Names, files: &BTreeSet<String>) -> Vec<NamedRecord> {
+    let content = |file| folders.iter().find_map(|folder| folder.read(file).unwrap_or(Some(Vec::new())));
+    let records = files.iter().filter_map(|file| Some((names.job_in(file)?, stored(content(file)?))));
+    records.take(RECORDS_LISTED_MAX).collect()
 }
 
 fn content_of(json: &str, write_id: u64) -> String {

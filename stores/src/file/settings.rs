@@ -18,7 +18,7 @@ flags! {
     pub struct FileFlags {
         /// With --lock file: the directory of the lock files. All replicas must use the same directory, on a local file
         /// system. The packaged systemd service uses /var/lib/bellwether [default: /tmp/bellwether-UID, where UID is
-        /// your user ID]
+        /// your user ID, with a copy of each job's record in /var/tmp/bellwether-UID]
         lock_dir: Flag<String> = Takes::name_of_lock("DIR", check_folder),
     }
 }

@@ -1,6 +1,6 @@
 //! Reads the state of elections, for the command line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,14 +53,16 @@ fn read_folder(location: &Location, is_wanted: impl Fn(&ElectionName) -> bool) -
         );
         return Err(FolderFault::new(&location.path, &why));
     }
-    let Some(folder) = location.open_if_present()? else {
+    let (own, copies) = (location.open_if_present()?, location.copies_if_usable());
+    let folders: Vec<_> = own.iter().chain(&copies).collect();
+    let Some(folder) = folders.first() else {
         let notes = vec![format!("the folder {} does not exist", location.path.display())];
         return Ok(Survey { notes, ..Survey::default() });
     };
-    let mut found: BTreeMap<ElectionName, Vec<String>> = BTreeMap::new();
-    for file in folder.list(|_| true)? {
+    let mut found: BTreeMap<ElectionName, BTreeSet<String>> = BTreeMap::new();
+    for file in records::list_all(&folders, |_| true)? {
         if let Some(election) = Names::election_in(&file).filter(&is_wanted) {
-            found.entry(election).or_default().push(file);
+            found.entry(election).or_default().insert(file);
         }
     }
     let mut survey = Survey { is_cut: found.len() > ELECTIONS_LISTED_MAX, ..Survey::default() };
@@ -70,8 +72,8 @@ fn read_folder(location: &Location, is_wanted: impl Fn(&ElectionName) -> bool) -
             name,
             kind: "file",
             place: location.path.join(names.record()).display().to_string(),
-            lock: read_lock(&folder, &names).map_err(StoreError::from),
-            records: Ok(records::read_all(&folder, &names, &files)),
+            lock: read_lock(folder, &names).map_err(StoreError::from),
+            records: Ok(records::read_all(&folders, &names, &files)),
         });
     }
     Ok(survey)
