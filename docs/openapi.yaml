@@ -75,9 +75,10 @@ paths:
         of a long poll. An owner's long poll also returns when another owner gains or loses leadership. A sidecar that has resumed its
         term after a restart refuses all owners until the responses from before the restart have expired.
 
-        **Time to finish.** In a planned stop (SIGTERM, `/resign` or a switchover) the response is 503 at once. If the acting owner sends
-        `stop_within` before its last response has expired, the 503 has the field `stopping_for_ms`, and the sidecar keeps the leader
-        lock for that long. Keep sending such requests until your work has stopped, and then send `DELETE /leader`.
+        **Time to finish.** In a planned stop (SIGTERM, `/resign` or a switchover) and after a failed health check, the response is 503
+        at once. If the acting owner sends `stop_within` before its last response has expired, the 503 has the field `stopping_for_ms`,
+        and the sidecar keeps the leader lock for that long. Keep sending such requests until your work has stopped, and then send
+        `DELETE /leader`.
       parameters: &leader_parameters
         - $ref: '#/components/parameters/Identity'
         - $ref: '#/components/parameters/ValidFor'
@@ -96,7 +97,7 @@ paths:
         - name: stop_within
           in: query
           description: >-
-            With `owner`, how long a planned stop may wait for this owner's work, counted from the start of the stop: `0s` (the default)
+            With `owner`, how long a step-down may wait for this owner's work, counted from the start of the stop: `0s` (the default)
             to `1h`. The wait also ends 2 seconds before the sidecar's `--drain-timeout`. Send this only while your work runs.
           schema:
             type: string

@@ -58,7 +58,7 @@ impl ActingOwner {
         may_act
     }
 
-    /// In a planned stop, lets `asking` finish its work until `end`. Returns whether it may. After its answers have expired
+    /// In a drain, lets `asking` finish its work until `end`. Returns whether it may. After its answers have expired
     /// it may not, because the release can be under way.
     #[must_use]
     pub fn prolong(&mut self, asking: &Owner, now: Instant, end: Instant) -> bool {

@@ -48,6 +48,8 @@ pub enum Sabotage {
     NoPromiseInDrain,
     /// A planned stop does not wait for an owner that has asked for time to stop.
     NoOwnerDrain,
+    /// A step-down after a failed health check does not wait for such an owner.
+    NoUnhealthyDrain,
 
     /// Candidates claim in the order of their registration, whatever the revision of their pods.
     NoRevisionOrder,

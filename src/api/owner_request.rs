@@ -26,7 +26,7 @@ const EXAMPLE: &str = "?owner=$(uuidgen)";
 pub(super) struct OwnerRequest {
     pub(super) owner: Owner,
     pub(super) arrived: Instant,
-    /// How long its work may go on in a planned stop.
+    /// How long its work may go on in a planned stop, or after a failed health check.
     pub(super) stop_within: Duration,
 }
 

@@ -75,7 +75,7 @@ impl<'a> ViewSnapshot<'a> {
         self.leading
     }
 
-    /// For how long a planned stop can wait for an owner, without another request.
+    /// For how long a step-down can wait for an owner, without another request.
     pub(super) fn stopping_for(&self, stop_within: Duration, asked: AskedValidity) -> Option<Duration> {
         let left = self.view.owner_drain?.left(self.now, stop_within);
         Some(left.min(self.info.timings.answer_validity()).min(asked.0)).filter(|time| millis(*time) > 0)

@@ -42,9 +42,9 @@ flags! {
         /// releases the leader lock only after its last 200 response has expired [default: 1s]
         answer_validity: Flag<Duration> = Takes::duration(),
         /// The time limit of a planned stop, such as SIGTERM or resign. Work in progress, under a client library or
-        /// bellwether exec, has 2s less than this to finish before the leader lock is released. On SIGTERM with
-        /// --app-health (other than pod), bellwether run also waits this long for the application to stop
-        /// [default: 10s]
+        /// bellwether exec, has 2s less than this to finish before the leader lock is released. Work under a client
+        /// library also has that time after a failed health check. On SIGTERM with --app-health (other than pod),
+        /// bellwether run also waits this long for the application to stop [default: 10s]
         drain_timeout: Flag<Duration> = Takes::duration(),
     }
 }

@@ -10,7 +10,7 @@ use support::wait_for;
 use tempfile::TempDir;
 
 /// An application is unhealthy after two seconds of failures, which a pause of a busy machine does not cause.
-const PROBES: [&str; 6] =
+pub const PROBES: [&str; 6] =
     ["--app-health-interval", "500ms", "--app-health-timeout", "500ms", "--app-health-failures", "4"];
 /// Answers are valid for a short time, so that a release does not wait for them.
 const SHORT_VALIDITY: [&str; 2] = ["--answer-validity", "100ms"];

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use support::{Moment, wait_until};
+use support::{Moment, Sidecar, wait_for, wait_for_some, wait_until};
 
-use crate::fixture::HealthFixture;
+use crate::fixture::{HealthFixture, PROBES};
 
 const UNHEALTHY: &str = "its application is not healthy";
 /// Ten times as long as a candidate leaves a free lock to others.
@@ -26,6 +26,31 @@ fn an_unhealthy_leader_resigns_and_a_healthy_standby_leads() -> Result<()> {
     fixture.group.wait_for_log("old", "app_unhealthy")?;
     fixture.group.wait_for_log("old", &format!("the application is unhealthy: {}", fixture.path("old").display()))?;
     fixture.group.end().map(drop)
+}
+
+#[test]
+fn the_next_leader_waits_for_a_worker_that_outlives_a_failed_health_check() -> Result<()> {
+    let fixture = HealthFixture::new()?;
+    let options = |name| fixture.store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&["--lease-ttl", "1h"]);
+    let target = format!("file:{}", fixture.path("shipper").display());
+    fixture.start_application("shipper")?;
+    // The worker's responses outlast any pause of a busy machine.
+    let old = Sidecar::start(&options("old").with(&["--app-health", &target]).with(&PROBES).with(&[
+        "--answer-validity",
+        "5m",
+        "--drain-timeout",
+        "10m",
+    ]))?;
+    let ask = || old.request("GET", "/leader?owner=worker&stop_within=10m", &[]);
+    wait_for("the worker leads", || Ok(ask()?.status == 200))?;
+    let heir = Sidecar::start_standby(&options("heir"), "old")?;
+
+    fixture.end_application("shipper")?;
+    let refusal = wait_for_some("the step-down", || Ok(Some(ask()?).filter(|it| it.status == 503)))?.json();
+    ensure!(refusal["stopping_for_ms"].as_u64() > Some(0), "{refusal}");
+    ensure!(heir.leader()?.0 == 503);
+    old.request("DELETE", "/leader?owner=worker", &[])?;
+    heir.wait_until_leading().map(drop)
 }
 
 /// Starts one sidecar alone, whose application is unhealthy: it must not lead until the application is healthy. Returns

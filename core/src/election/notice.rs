@@ -102,7 +102,7 @@ pub enum Notice {
         /// For how long it has not led.
         leaderless: Duration,
     },
-    /// A planned stop cannot wait for the work any longer.
+    /// A drain cannot wait for the work any longer.
     DrainCutShort(Reason),
     /// The lock of this leader names a deputy.
     DeputyNamed {

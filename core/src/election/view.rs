@@ -30,7 +30,7 @@ pub struct View {
     pub lead: Option<Lead>,
     /// In a step-down: the term, and until when no other candidate leads. Renewals in a drain still move that deadline.
     pub draining: Option<Lead>,
-    /// Present while a planned stop would wait for the acting owner (an application process) to finish its work.
+    /// Present while a step-down would wait for the acting owner (an application process) to finish its work.
     pub owner_drain: Option<OwnerDrain>,
     /// When the pod's grace period ends, if the pod is being deleted. No 200 response is valid beyond that.
     pub ends_by: Option<Instant>,
@@ -84,7 +84,7 @@ pub struct Lead {
     pub until: Until,
 }
 
-/// The time that a planned stop can give an owner to finish its work.
+/// The time that a step-down can give an owner to finish its work.
 #[derive(Clone, Copy, Debug, PartialEq, Hash)]
 pub struct OwnerDrain {
     /// When the step-down began.

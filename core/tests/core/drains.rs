@@ -32,19 +32,23 @@ fn other_lock() -> Event {
 }
 
 #[test]
-fn only_a_planned_stop_has_more_than_the_stop_timeout() {
+fn only_in_a_planned_stop_a_command_has_more_than_the_stop_timeout() {
     let overdue = Event::PodDeleted { deadline: leader().now().boot };
     let unhealthy = Event::AppHealth(AppHealth::Unhealthy);
-    for (event, is_planned) in
-        [(Event::Stop, true), (RESIGN, true), (unhealthy, false), (other_lock(), false), (overdue, false)]
-    {
+    for (event, is_planned, waits_for_owner) in [
+        (Event::Stop, true, true),
+        (RESIGN, true, true),
+        (unhealthy, false, true),
+        (other_lock(), false, false),
+        (overdue, false, false),
+    ] {
         let mut scene = leader();
         let work = started(&mut scene);
         scene.event(Event::OwnerAsked);
         scene.event(event.clone());
         let time = if is_planned { DRAIN - RELEASE_RESERVE } else { G };
         assert_eq!(stopped(&mut scene, work), scene.now().boot.after(time), "{event:?}");
-        assert_eq!(scene.view().owner_drain.is_some(), is_planned, "{event:?}");
+        assert_eq!(scene.view().owner_drain.is_some(), waits_for_owner, "{event:?}");
     }
 }
 
@@ -58,6 +62,43 @@ fn a_drain_outlasts_the_lease_a_signal_and_the_health_of_the_application() {
     assert!(matches!(scene.orders.last(), Some(Effect::ExtendWork { until, .. }) if !until.passed(scene.now())));
     assert_eq!(left_for_owner(&scene, T * 3 + G), Some(G));
     assert_eq!(left_for_owner(&scene, LONG_DRAIN), Some(T - M - G));
+}
+
+/// A leader with an owner, whose health check has just failed.
+fn unhealthy() -> CandidateTest {
+    let mut scene = CandidateTest::new().leader();
+    scene.event(Event::OwnerAsked);
+    scene.event(Event::AppHealth(AppHealth::Unhealthy));
+    scene
+}
+
+#[test]
+fn after_a_failed_health_check_an_owner_has_the_time_of_a_planned_stop() {
+    let mut scene = unhealthy();
+    assert_eq!((scene.view().lead, left_for_owner(&scene, LONG_DRAIN)), (None, Some(DRAIN - RELEASE_RESERVE)));
+    scene.live(DRAIN - RELEASE_RESERVE - G);
+    assert!(scene.my_lock().is_some());
+    assert_eq!(left_for_owner(&scene, LONG_DRAIN), Some(G));
+}
+
+#[cfg(feature = "sabotage")]
+#[test]
+fn control_without_that_drain_an_owner_has_no_time() {
+    use bellwether_core::protections::Sabotage;
+    Sabotage::turn_on(Some(Sabotage::NoUnhealthyDrain));
+    let scene = unhealthy();
+    Sabotage::turn_on(None);
+    assert_eq!(left_for_owner(&scene, LONG_DRAIN), None);
+}
+
+#[test]
+fn an_owner_that_has_died_with_its_application_delays_no_release() {
+    let mut scene = unhealthy();
+    let failed_at = scene.now().boot;
+    scene.settle_answers();
+    assert_eq!(scene.view().owner_drain, None);
+    scene.live(G);
+    assert!(scene.my_lock().is_none() && scene.now().boot.since(failed_at) < DRAIN - RELEASE_RESERVE);
 }
 
 #[test]

@@ -28,7 +28,7 @@ pub(super) fn grant(shared: &Shared, pending: &PendingResponse, owner: &Owner, n
     true
 }
 
-/// Makes a planned stop wait for this owner until `end`, if it still acts. Returns whether it does.
+/// Makes a step-down wait for this owner until `end`, if it still acts. Returns whether it does.
 pub(super) fn prolong(shared: &Shared, owner: &Owner, now: Instant, end: Instant) -> bool {
     let still_acts = shared.valid_responses().prolong(owner, now, end);
     if still_acts {

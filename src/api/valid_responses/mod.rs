@@ -13,7 +13,7 @@
 //! guard during each write (`event_stream/`).
 //!
 //! A [`ReleaseHold`] and the responses to an owner (a process that sends `?owner=ID`) also delay a release, but can end
-//! early. Both are created under a guard, so the same order protects them. In a planned stop, an owner can extend its
+//! early. Both are created under a guard, so the same order protects them. In a drain, an owner can extend its
 //! time, but only before that time has expired. Requests and the driver share one thread, so `all_expired` cannot
 //! complete between that check and the extension.
 
@@ -99,7 +99,7 @@ impl ValidResponses {
         is_granted
     }
 
-    /// In a planned stop, lets `owner` finish its work until `end`. Returns false unless `owner` is still acting.
+    /// In a drain, lets `owner` finish its work until `end`. Returns false unless `owner` is still acting.
     pub(super) fn prolong(&self, owner: &Owner, now: Instant, end: Instant) -> bool {
         let mut is_granted = false;
         self.acting.send_if_modified(|acting| {

@@ -61,7 +61,7 @@ pub(super) fn transition(from: PublicState, to: PublicState, reason: Reason, ter
 pub(super) fn drain_cut_short(reason: Reason) {
     warn!(
         reason = reason.as_str(),
-        "the planned stop cannot wait for the work, because the leader lock is no longer safe"
+        "the step-down cannot wait for the work, because the leader lock is no longer safe"
     );
 }
 

@@ -101,7 +101,7 @@ impl Leadership {
     }
 
     pub(super) fn on_standbys(&mut self, now: ClockReading, mut standbys: Vec<Standby>) {
-        if self.drain_began.is_some() {
+        if self.drain.is_some() {
             // The lock cannot tell a drain from a lead, but no further handover may begin.
             standbys.clear();
         }

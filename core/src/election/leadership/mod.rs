@@ -36,6 +36,7 @@ use crate::time::{ClockReading, Instant};
 use crate::workers::Worker;
 use application::AppStatus;
 use command::CommandWatch;
+use drain::Drain;
 use handover::Handover;
 use hook::HookFailures;
 use job_pod::JobPod;
@@ -62,8 +63,8 @@ pub(super) struct Leadership {
     responses_valid_until: Option<Instant>,
     /// Until when the 200 responses of an earlier process can be valid, if this process tries to resume its term.
     inherited_responses_until: Option<Instant>,
-    /// When the drain began: the part of a planned stop in which the command or an owner finishes its work.
-    drain_began: Option<Instant>,
+    /// Present during the part of a step-down in which the command or an owner finishes its work.
+    drain: Option<Drain>,
     /// Whether a request to `/leader` has ever named an owner. Most applications name none, and need no drain for one.
     has_owners: bool,
     application: AppStatus,
@@ -105,7 +106,7 @@ impl Leadership {
             cool_down: None,
             responses_valid_until: None,
             inherited_responses_until: None,
-            drain_began: None,
+            drain: None,
             has_owners: false,
             application: AppStatus::of(settings.application),
             application_cause: None,
@@ -133,7 +134,7 @@ impl Leadership {
             CandidateState::Leading { .. } => LockTask::Lead,
             CandidateState::Jeopardy { .. } => LockTask::Regain,
             CandidateState::StandingDown(StandingDown { goal, phase, .. }) => match phase {
-                StepDownPhase::AwaitingClients { .. } if self.drain_began.is_some() => LockTask::Lead,
+                StepDownPhase::AwaitingClients { .. } if self.drain.is_some() => LockTask::Lead,
                 StepDownPhase::AwaitingClients { .. } | StepDownPhase::RemovingLabel { .. } => LockTask::Keep,
                 StepDownPhase::Releasing => LockTask::Release { leave: *goal == Goal::Stop },
             },
@@ -252,7 +253,7 @@ impl Leadership {
         self.transition(reason, out, CandidateState::lose);
     }
 
-    /// If the leadership deadline has passed, this moves a leader into jeopardy, or ends the drain of a planned stop.
+    /// If the leadership deadline has passed, this moves a leader into jeopardy, or ends a drain.
     pub(super) fn expire_leadership(&mut self, now: ClockReading, out: &mut Outbox) {
         let Some(deadlines) = self.deadlines_in_force() else { return };
         if self.lead().is_some() || self.owner_drain().is_some() {
@@ -272,7 +273,7 @@ impl Leadership {
         } else {
             Reason::StreamEnded
         };
-        if self.drain_began.is_some() {
+        if self.drain.is_some() {
             return self.cut_drain_short(reason, out);
         }
         self.jeopardy_episodes += 1;
@@ -281,9 +282,9 @@ impl Leadership {
         self.transition(reason, out, CandidateState::enter_jeopardy);
     }
 
-    /// The deadlines, but only while this candidate leads or its work finishes in a planned stop.
+    /// The deadlines, but only while this candidate leads or its work finishes in a drain.
     fn deadlines_in_force(&self) -> Option<LeaderDeadlines> {
-        self.deadlines.filter(|_| self.lead().is_some() || self.drain_began.is_some())
+        self.deadlines.filter(|_| self.lead().is_some() || self.drain.is_some())
     }
 
     /// Reacts to the clock, the application's health and the pods, and continues a switchover or a step-down.

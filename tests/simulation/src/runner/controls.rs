@@ -110,6 +110,8 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Lease, Core(Sabotage::NoPromiseInDrain), Drains, 0..200),
     trial(Etcd, Core(Sabotage::NoOwnerDrain), Drains, 0..200),
     trial(Lease, Core(Sabotage::NoOwnerDrain), Drains, 0..200),
+    trial(Etcd, Core(Sabotage::NoUnhealthyDrain), Drains, 0..200),
+    trial(Lease, Core(Sabotage::NoUnhealthyDrain), Drains, 0..200),
     trial(Lease, Core(Sabotage::NoLateWrites), Overload, 0..200),
     trial(Lease, Core(Sabotage::NoGivingUp), Overload, 0..200),
     trial(Lease, Core(Sabotage::NoRetryLimit), Overload, 0..200),
@@ -293,7 +295,9 @@ impl FailedRun {
             // These protections are there for progress. They do not prevent two leaders.
             (Overload, _) => &["the_election_goes_on", "requests_are_paced"],
             (Slow, _) => &["a_slow_store_costs_only_time"],
-            (_, Some(Core(Sabotage::NoRenewalInDrain))) => &["a_planned_stop_waits_for_the_work"],
+            (_, Some(Core(Sabotage::NoRenewalInDrain | Sabotage::NoUnhealthyDrain))) => {
+                &["a_planned_stop_waits_for_the_work"]
+            }
             (_, Some(Core(Sabotage::NoOwnerDrain))) => {
                 &["a_planned_stop_waits_for_the_work", "answers_hold_for_their_validity"]
             }

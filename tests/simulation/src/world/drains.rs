@@ -1,4 +1,5 @@
 //! The fault profile `drains`: planned stops that take longer than a lease, with at most one fault in the middle of each.
+//! An owner also gets its time after a failed health check.
 //!
 //! The usual judge checks that the old work has ended before the next leader begins. This file adds the opposite: without
 //! a fault, the work has its time.
@@ -97,8 +98,11 @@ impl<S: Store> World<S> {
             }
             self.run_for(CALM_TIME, |_| false);
         }
-        let stop =
-            random.pick(&[MachineFault::Terminate { rest: CALM_TIME }, MachineFault::Resign { cooldown: lease }]);
+        let mut stops = vec![MachineFault::Terminate { rest: CALM_TIME }, MachineFault::Resign { cooldown: lease }];
+        if self.nodes[leader].stop_within.is_some() && self.nodes[leader].features.is_checked() {
+            stops.push(MachineFault::AppIll { lasts: lease });
+        }
+        let stop = random.pick(&stops);
         let lasts = random.between(lease / 4, lease * 2);
         let interruption = random.pick(&[
             Interruption::None,
