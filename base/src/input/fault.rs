@@ -117,7 +117,7 @@ impl Faults {
             if !flag.is_set() && near_miss != own {
                 let why = format!(
                     "is set, but {own} is not, so this process could use another lock than the other replicas; rename \
-                     the variable, or unset it if it is not meant for {flag}"
+                     the variable if their {flag} has its value, and unset it if they have no {flag} either"
                 );
                 self.push(&[], format!("{}: {why}", printable(near_miss)));
             }
