@@ -47,7 +47,7 @@ pub(super) struct Location {
     pub(super) names: Names,
     origin: Origin,
     /// The folder with a copy of each job's record, if a reboot may empty this one.
-    pub(super) copies: Option<Box<Location>>,
+    pub(super) copies: Option<Box<Self>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

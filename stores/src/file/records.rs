@@ -20,7 +20,7 @@ use crate::once::JobName;
 use crate::random::random;
 use crate::records::{Lookup, Stored, Version};
 
-/// A copy is written again only if another process has written it in the same millisecond, so a few tries are enough.
+/// A try fails only if another process has written the copy meanwhile, and that is mostly the same record.
 const COPY_TRIES_MAX: usize = 8;
 
 /// They have threads of their own, so that they cannot delay a renewal of the lock.
