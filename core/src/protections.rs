@@ -22,6 +22,8 @@ pub enum Sabotage {
     NoConfirm,
     /// A confirm is a linearizable read, also if a member of etcd can make such a read stale.
     ConfirmByRead,
+    /// Such a read can show that a held claim was deleted.
+    HeldClaimByRead,
     /// `until` counts from the arrival of the answer instead of from the sending of its request.
     LatestSend,
     /// A keep-alive counts whatever its raft term, that of its confirm and that of its lease.

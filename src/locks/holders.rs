@@ -69,7 +69,9 @@ pub async fn list_groups(
         let page = claims.capabilities().limits.shards_per_read;
         for first in (0..of).step_by(page.into()) {
             let slots = first..(first + page).min(of);
-            shards.extend(reader.claims(Operation::Read { name: group.shards(), slots, waits: false }).await?);
+            shards.extend(
+                reader.claims(Operation::Read { name: group.shards(), slots, waits: false, holds: false }).await?,
+            );
         }
         listed.groups.push(GroupJson::of(&group, of, &members, &shards, claims.capabilities()));
     }
@@ -110,7 +112,7 @@ impl<'a> Reader<'a> {
     /// The claims of one name or of its whole space, and whether there may be more.
     async fn list(&self, space: Space, name: Option<LockName>) -> Result<(Vec<(Slot, Claim)>, bool), Failure> {
         let is_whole_space = name.is_none();
-        let read = |name| Operation::Read { name, slots: 0..SLOTS_MAX, waits: false };
+        let read = |name| Operation::Read { name, slots: 0..SLOTS_MAX, waits: false, holds: false };
         let found = self.claims(name.map_or(Operation::ListSpace(space), read)).await?;
         let is_cut = is_whole_space && found.len() >= LISTED_MAX;
         Ok((found, is_cut))

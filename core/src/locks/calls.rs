@@ -242,6 +242,9 @@ pub enum Operation<Expiry = ExpiryOperation, Peer = PeerOperation, Failover = Fa
         slots: Range<u16>,
         /// The watch must report the release of these claims. It does so anyway for members and shards.
         waits: bool,
+        /// This process holds a slot of the name, and gives it up if the read lacks its claim. So the read must be as
+        /// fresh as a confirm, although some versions of etcd can serve stale reads.
+        holds: bool,
     },
     /// Lists all slots whose records name this session: [`Answer::Slots`]. The list may be a moment old.
     ListOwn(SessionId),
@@ -277,7 +280,7 @@ impl Operation {
         Some(match self {
             Self::Claim(slot, by) => Operation::Claim(slot, by),
             Self::Release(slot, version) => Operation::Release(slot, version),
-            Self::Read { name, slots, waits } => Operation::Read { name, slots, waits },
+            Self::Read { name, slots, waits, holds } => Operation::Read { name, slots, waits, holds },
             Self::ListOwn(id) => Operation::ListOwn(id),
             Self::ListClaims(except) => Operation::ListClaims(except),
             Self::ListSpace(space) => Operation::ListSpace(space),

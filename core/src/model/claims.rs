@@ -108,7 +108,7 @@ impl ClaimStore {
             Operation::Claim(slot, by) => self.claim(slot, by),
             Operation::Release(slot, version) => (version_of(self.claims.get(slot)) == Some(version))
                 .then(|| Answer::Deleted { was_wanted: self.delete_claim(slot) }),
-            Operation::Read { name, slots, waits } => {
+            Operation::Read { name, slots, waits, .. } => {
                 let read: Vec<_> = self.claims.range(name.slot(slots.start)..name.slot(slots.end)).map(owned).collect();
                 if *waits && is_postgres {
                     self.wanted.extend(read.iter().map(|(slot, _)| slot.clone()));

@@ -1,4 +1,4 @@
-//! Confirms a keep-alive with a transaction that is never stale.
+//! Confirms a keep-alive, or the loss of a named lock, with a transaction that is never stale.
 //!
 //! A linearizable read is not enough. Before 3.4.42, 3.5.28 and 3.6.9, delayed messages of *any* member can make a
 //! former leader of etcd serve one from its old state (etcd issue 20418). So the transaction goes through raft, where it
@@ -7,13 +7,15 @@
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use etcd_client::{Txn, TxnOp};
+use etcd_client::{Client, GetOptions, GetResponse, Txn, TxnOp, TxnOpResponse};
 
 use super::connection::Connection;
+use super::error::{from_client_error, missing_in_response};
+use super::keys::header;
 use super::session::Session;
 use super::version::has_fresh_reads;
 use crate::clock;
-use crate::election::etcd::{CallError, CallErrorKind};
+use crate::election::etcd::{CallError, CallErrorKind, Header};
 use crate::ids::MemberId;
 use crate::protections::Sabotage;
 use crate::time::Instant;
@@ -37,6 +39,24 @@ impl ReadPath {
             // needs neither a permission nor space.
             Self::Raft => txn.or_else([TxnOp::txn(Txn::new())]),
         }
+    }
+
+    pub(super) async fn get(
+        self,
+        client: &mut Client,
+        key: Vec<u8>,
+        options: GetOptions,
+    ) -> Result<(Header, GetResponse), CallError> {
+        if self == Self::ReadIndex {
+            let found = client.get(key, Some(options)).await.map_err(|error| from_client_error(&error))?;
+            return Ok((header(found.header())?, found));
+        }
+        let done = client.txn(self.txn(vec![TxnOp::get(key, Some(options))])).await;
+        let done = done.map_err(|error| from_client_error(&error))?;
+        let Some(TxnOpResponse::Get(found)) = done.op_responses().pop() else {
+            return Err(missing_in_response("a read"));
+        };
+        Ok((header(done.header())?, found))
     }
 }
 

@@ -48,7 +48,7 @@ impl Statement {
             {
                 read_all(name)
             }
-            Operation::Read { name, slots, waits } => read(name, slots, *waits),
+            Operation::Read { name, slots, waits, .. } => read(name, slots, *waits),
             Operation::ListOwn(session) => list_own(*session),
             Operation::ListClaims(except) => {
                 let except: Vec<_> = except.iter().map(SessionId::to_string).collect();

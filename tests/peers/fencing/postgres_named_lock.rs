@@ -136,7 +136,7 @@ async fn a_write_passes_only_while_its_lock_is_held_and_delays_only_that_lock() 
     locks.claim("export").await?;
     assert_eq!(postgres.sql(connections)?, before, "the connection stays");
     // Neither a waiter nor a holder on a new server waits for the transaction.
-    let read = locks.call(Operation::Read { name: slot("import").name, slots: 0..1, waits: true }).await;
+    let read = locks.call(Operation::Read { name: slot("import").name, slots: 0..1, waits: true, holds: false }).await;
     assert!(matches!(&read, Ok(Answer::Claims(claims)) if claims.len() == 1), "{read:?}");
     locks.open_on(Server::ONLY).await?;
     let again =

@@ -145,7 +145,7 @@ impl Client {
     }
 
     async fn read(&self, name: &LockName, slots: u16) -> Result<Vec<(Slot, Stored<Claim>)>> {
-        self.claims(Operation::Read { name: name.clone(), slots: 0..slots, waits: true }).await
+        self.claims(Operation::Read { name: name.clone(), slots: 0..slots, waits: true, holds: false }).await
     }
 }
 
@@ -224,7 +224,8 @@ async fn calls_that_are_sent_together_have_their_own_answers(a: &Client, b: &Cli
     let mut versions = Vec::new();
     let by = a.claimant(&slots[0]);
     for (slot, answer) in slots.iter().zip(together(&|_, slot| Operation::Claim(slot, by.clone())).await?) {
-        let read = Operation::Read { name: slot.name.clone(), slots: slot.index..slot.index + 1, waits: false };
+        let read =
+            Operation::Read { name: slot.name.clone(), slots: slot.index..slot.index + 1, waits: false, holds: false };
         let [(_, stored)] = &b.claims(read).await?[..] else { bail!("{slot:?} is free") };
         let claimed = Answer::Claimed(stored.version.clone(), stored.content.token);
         ensure!(answer == if *stored == of_b { Answer::Conflict } else { claimed }, "{slot:?}: {answer:?}");
@@ -264,7 +265,8 @@ async fn releases_are_reported(a: &Client, b: &Client) -> Result<()> {
 
 async fn only_claims_from_the_line_pass_it(a: &Client, b: &Client) -> Result<()> {
     let (lock, mut watch) = (slot("lined/é", 1), a.claims.watch());
-    let read_line = || a.claims(Operation::Read { name: lock.name.line(), slots: 0..SLOTS_MAX, waits: false });
+    let read_line =
+        || a.claims(Operation::Read { name: lock.name.line(), slots: 0..SLOTS_MAX, waits: false, holds: false });
     ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Began));
     ensure!(read_line().await?.is_empty() && a.read(&lock.name, 2).await?.is_empty());
     let [last, first] = [0, SLOTS_MAX - 1].map(|index| lock.name.line().slot(index));
@@ -345,7 +347,7 @@ async fn names_stay_distinct(a: &Client, b: &Client, of_other_election: &Client)
 async fn members_and_shards_are_no_locks_and_are_always_reported(a: &Client, b: &Client) -> Result<()> {
     let (group, mut watch) = (GroupName::parse("g/é 1").expect("it is valid"), b.claims.watch());
     ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Began));
-    let read = async |name, slots| b.claims(Operation::Read { name, slots, waits: false }).await;
+    let read = async |name, slots| b.claims(Operation::Read { name, slots, waits: false, holds: false }).await;
     ensure!(read(group.members(), 0..SLOTS_MAX).await?.is_empty() && read(group.shards(), 0..1).await?.is_empty());
     let last = a.claims.capabilities().limits.shards_max - 1;
     let slots = [slot("g/é 1/member-1", 7), group.members().slot(7), group.shards().slot(7), group.shards().slot(last)];
@@ -383,7 +385,7 @@ async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Clien
         rewrite(Some(&first.version)),
         Operation::Claim(self::slot("elsewhere", 0), a.by.clone()),
         Operation::Release(slot.clone(), first.version.clone()),
-        Operation::Read { name: slot.name.clone(), slots: 0..1, waits: false },
+        Operation::Read { name: slot.name.clone(), slots: 0..1, waits: false, holds: false },
         Operation::Peer(ReadSession(a.by.session)),
         Operation::EndSession(a.by.session, a.session.clone()),
     ] {

@@ -97,7 +97,9 @@ async fn members_are_found_in_any_collation(server: &Postgres) -> Result<()> {
         a.claim(&slot).await?;
     }
     for group in groups {
-        let read = a.claims(Operation::Read { name: group.members(), slots: 0..SLOTS_MAX, waits: false }).await?;
+        let read = a
+            .claims(Operation::Read { name: group.members(), slots: 0..SLOTS_MAX, waits: false, holds: false })
+            .await?;
         let expected = indexes.map(|index| group.members().slot(index));
         ensure!(read.iter().map(|(slot, _)| slot).eq(&expected), "{group:?}: {read:?}");
     }

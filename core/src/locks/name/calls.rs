@@ -12,6 +12,7 @@ use crate::locks::calls::{Answer, Claim, Claimant, Failure, Operation, Purpose, 
 use crate::locks::context::Context;
 use crate::locks::ids::{Process, SLOTS_MAX, SessionId, Slot, Space};
 use crate::locks::messages::{LockNotice, Reply};
+use crate::protections::Sabotage;
 use crate::records::Stored;
 use crate::time::{ClockReading, Instant};
 
@@ -110,7 +111,8 @@ impl Name {
             Step::Read { slots, .. } => {
                 (self.must_read, self.missed_release) = (false, false);
                 let slots = self.key.index..self.key.index + slots;
-                Operation::Read { name: self.key.name.clone(), slots, waits: self.waits(now.boot) }
+                let holds = self.held().next().is_some() && !Sabotage::HeldClaimByRead.is_on();
+                Operation::Read { name: self.key.name.clone(), slots, waits: self.waits(now.boot), holds }
             }
             Step::Claim { index, ref purpose, ref process, from_line, .. } => Operation::Claim(
                 self.slot(index),
@@ -121,7 +123,7 @@ impl Name {
                 Operation::Claim(self.key.name.line().slot(index), by(now.wall, Purpose::Waiter { requests }, None))
             }
             Step::Line(LineStep::Read { .. }) => {
-                Operation::Read { name: self.key.name.line(), slots: 0..SLOTS_MAX, waits: false }
+                Operation::Read { name: self.key.name.line(), slots: 0..SLOTS_MAX, waits: false, holds: false }
             }
             Step::Line(LineStep::Delete(index, ref version)) => {
                 Operation::Release(self.key.name.line().slot(index), version.clone())

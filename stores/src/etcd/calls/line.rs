@@ -2,7 +2,7 @@
 
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp, TxnResponse};
 
-use super::txn::{first_keys, has_lease};
+use super::txn::{has_lease, reads};
 use crate::election::etcd::{Body, CallError, CallResult, CandidateRecord, Response};
 use crate::etcd::error::{from_client_error, missing_in_response};
 use crate::etcd::keys::{ElectionKeys, header};
@@ -53,5 +53,5 @@ async fn put_candidate(
 
 /// The key that a transaction has read, after it has written or found it.
 fn existing(response: &TxnResponse) -> Result<etcd_client::KeyValue, CallError> {
-    first_keys(response).flatten().next().ok_or_else(|| missing_in_response("the existing key"))
+    reads(response).flatten().next().ok_or_else(|| missing_in_response("the existing key"))
 }

@@ -17,7 +17,6 @@ use self::line::{amend, register};
 pub(super) use self::reads::observe;
 use self::reads::{find, read_own_keys, read_successor};
 use self::term::{announce, claim, delete_lock, hold, mark_reset, move_keys, resume};
-pub(super) use self::txn::first_keys;
 use self::txn::{created_at, gone, linearizable};
 use super::confirm::{ReadPath, confirm};
 use super::endpoint::Endpoint;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp};
 
-use super::txn::{created_at, first_keys, gone, has_lease, linearizable, lock_and_candidate};
+use super::txn::{created_at, gone, has_lease, linearizable, lock_and_candidate, reads};
 use crate::election::etcd::{Body, CallResult, CandidateRecord, ClaimGuard, LockKey, MovedKeys, Response};
 use crate::etcd::error::{from_client_error, missing_in_response};
 use crate::etcd::held::HeldOps;
@@ -46,7 +46,7 @@ pub(super) async fn claim(
         let (holder, lease, at) = (keys.identity.clone(), Some(lease), header.revision);
         Some(LockKey { holder, lease, create_revision: at, mod_revision: at })
     } else {
-        first_keys(&response).next().ok_or_else(|| missing_in_response("the lock key"))?.map(|kv| keys.lock_key(&kv))
+        reads(&response).next().ok_or_else(|| missing_in_response("the lock key"))?.map(|kv| keys.lock_key(&kv))
     };
     Ok(Response { header, body: Body::Claimed { won, lock, blockers } })
 }

@@ -22,7 +22,7 @@ pub(super) fn has_lease(key: &str, lease: LeaseId) -> Compare {
 }
 
 /// The first key of each read in a transaction, whatever it wrote.
-pub(in crate::etcd) fn first_keys(response: &TxnResponse) -> impl Iterator<Item = Option<etcd_client::KeyValue>> {
+pub(super) fn reads(response: &TxnResponse) -> impl Iterator<Item = Option<etcd_client::KeyValue>> {
     response.op_responses().into_iter().filter_map(|read| match read {
         TxnOpResponse::Get(mut read) => Some(read.take_kvs().into_iter().next()),
         TxnOpResponse::Put(_) | TxnOpResponse::Delete(_) | TxnOpResponse::Txn(_) => None,
@@ -31,7 +31,7 @@ pub(in crate::etcd) fn first_keys(response: &TxnResponse) -> impl Iterator<Item 
 
 /// The results of the first two reads in a transaction, whatever it wrote.
 pub(super) fn lock_and_candidate(response: &TxnResponse) -> Result<[Option<etcd_client::KeyValue>; 2], CallError> {
-    let mut reads = first_keys(response);
+    let mut reads = reads(response);
     let lock = reads.next().ok_or_else(|| missing_in_response("the lock key"))?;
     let candidate = reads.next().ok_or_else(|| missing_in_response("the candidate key"))?;
     Ok([lock, candidate])

@@ -20,6 +20,7 @@ use self::layouts::OtherLayout;
 use self::sessions::Opening;
 use super::channel::with_redials;
 use super::cluster::Cluster;
+use super::confirm::{ReadPath, confirm};
 use super::error::store_error;
 use super::pool::{Endpoints, Pool};
 use super::session::Session;
@@ -214,7 +215,10 @@ impl EtcdClaims {
             Operation::Claim(..) | Operation::Expiry(Move(..)) | Operation::Release(..) => {
                 return names::write(link, (keys, &self.other_layout), operations).await;
             }
-            Operation::Read { name, slots, .. } => names::read(link, keys, name, slots).await,
+            Operation::Read { name, slots, holds: true, .. } => {
+                confirm(link, |path| names::read(link, keys, name, slots, path)).await
+            }
+            Operation::Read { name, slots, .. } => names::read(link, keys, name, slots, ReadPath::ReadIndex).await,
             Operation::ListOwn(id) => names::list_own(link, keys, *id).await.map(Ok),
             Operation::ListClaims(except) => names::list(link, keys, &keys.prefix, except).await.map(Ok),
             Operation::ListSpace(space) => names::list(link, keys, &keys.space(*space), &[]).await.map(Ok),

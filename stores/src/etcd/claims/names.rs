@@ -13,6 +13,7 @@ use super::keys::{ClaimKeys, session_in, version};
 use super::layouts::OtherLayout;
 use crate::claim_access::WithExpiry;
 use crate::election::etcd::CallError;
+use crate::etcd::confirm::ReadPath;
 use crate::etcd::error::{from_client_error, from_status, from_transport_error, missing_in_response};
 use crate::etcd::keys::header;
 use crate::etcd::session::Session;
@@ -120,6 +121,7 @@ pub(super) async fn read(
     keys: &ClaimKeys,
     name: &LockName,
     slots: &Range<u16>,
+    path: ReadPath,
 ) -> Result<Outcome, CallError> {
     let mut claims = Vec::new();
     let range = [slots.start, slots.end].map(|index| keys.slot(name, index));
@@ -130,7 +132,7 @@ pub(super) async fn read(
         }
         Err(why) => ControlFlow::Break(Failure::Refused(format!("etcd: {} {why}", place(kv)).into())),
     };
-    let failure = for_each_claim(link, keys, range, slots.len(), add).await?;
+    let failure = for_each_claim(link, keys, range, slots.len(), path, add).await?;
     Ok(failure.map_or(Ok(Answer::Claims(claims)), Err))
 }
 
@@ -161,7 +163,7 @@ pub(super) async fn list(
         }
         if claims.len() < LISTED_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
-    for_each_claim(link, keys, [prefix.to_owned(), end], PAGE_KEYS_MAX, add).await?;
+    for_each_claim(link, keys, [prefix.to_owned(), end], PAGE_KEYS_MAX, ReadPath::ReadIndex, add).await?;
     Ok(Answer::Claims(claims))
 }
 
@@ -171,6 +173,7 @@ async fn for_each_claim<T>(
     keys: &ClaimKeys,
     [first, end]: [String; 2],
     mut page_keys: usize,
+    path: ReadPath,
     mut visit: impl FnMut(&KeyValue) -> ControlFlow<T>,
 ) -> Result<Option<T>, CallError> {
     let mut client = link.client().await?;
@@ -178,9 +181,8 @@ async fn for_each_claim<T>(
     loop {
         let limit = i64::try_from(page_keys).unwrap_or(i64::MAX);
         let options = GetOptions::new().with_range(end.as_str()).with_limit(limit);
-        let page = client.get(from, Some(options.with_revision(revision.unwrap_or(0)))).await;
-        let page = page.map_err(|error| from_client_error(&error))?;
-        revision.get_or_insert(header(page.header())?.revision.0);
+        let (at, page) = path.get(&mut client, from, options.with_revision(revision.unwrap_or(0))).await?;
+        revision.get_or_insert(at.revision.0);
         for kv in page.kvs() {
             if keys.slot_in(kv.key()).is_none() {
                 if !keys.is_session_or_epoch(kv.key()) {

@@ -9,7 +9,6 @@ use super::Outcome;
 use super::keys::{ClaimKeys, version};
 use crate::election::etcd::{CallError, CallErrorKind, Unsupported};
 use crate::etcd::blockers::sees_other_candidates;
-use crate::etcd::calls::first_keys;
 use crate::etcd::confirm::{self, ReadPath};
 use crate::etcd::error::{from_client_error, is_lease_exists, unsupported};
 use crate::etcd::keep_alive::renew_once;
@@ -148,10 +147,8 @@ async fn read_key(
     id: SessionId,
     path: ReadPath,
 ) -> Result<(RaftTerm, bool), CallError> {
-    let read = path.txn(vec![TxnOp::get(keys.session(id), None)]);
-    let found = link.client().await?.txn(read).await.map_err(|error| from_client_error(&error))?;
-    let exists = first_keys(&found).flatten().any(|kv| kv.lease() == id.0);
-    Ok((header(found.header())?.raft_term, exists))
+    let (header, found) = path.get(&mut link.client().await?, keys.session(id).into(), GetOptions::new()).await?;
+    Ok((header.raft_term, found.kvs().iter().any(|kv| kv.lease() == id.0)))
 }
 
 pub(super) async fn end(link: &Session, id: SessionId) -> Result<Answer, CallError> {

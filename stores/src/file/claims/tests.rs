@@ -69,7 +69,7 @@ impl FileClaims {
     }
 
     fn read(&self, name: &str) -> Option<Stored<Claim>> {
-        let read = self.answer(&Operation::Read { name: slot(name).name, slots: 0..1, waits: false });
+        let read = self.answer(&Operation::Read { name: slot(name).name, slots: 0..1, waits: false, holds: false });
         let Answer::Claims(mut claims) = read else { panic!("{read:?}") };
         claims.pop().map(|(_, claim)| claim)
     }
@@ -218,7 +218,7 @@ fn folders_get_the_rights_of_their_parent_and_links_are_refused() {
         assert_eq!(locks.join(folder).metadata().unwrap().mode() & 0o7777, 0o2770);
     }
     symlink(entries::claim(&slot("a")), locks.join(entries::claim(&slot("b")))).unwrap();
-    let read = Operation::Read { name: slot("b").name, slots: 0..1, waits: false };
+    let read = Operation::Read { name: slot("b").name, slots: 0..1, waits: false, holds: false };
     for operation in [Operation::Claim(slot("b"), by()), read] {
         assert!(matches!(claims.files.carry_out(&operation), Err(Fault::Foreign(_))));
     }
@@ -265,7 +265,8 @@ async fn waiters_read_again_when_the_watch_forgets_their_names() {
     let mut watch = claims.watch();
     assert_eq!(watch.next().await, Some(WatchReport::Began));
     for number in 0..=2 * WAITERS_MAX {
-        let operation = Operation::Read { name: slot(&number.to_string()).name, slots: 0..1, waits: true };
+        let operation =
+            Operation::Read { name: slot(&number.to_string()).name, slots: 0..1, waits: true, holds: false };
         claims.call(Call { subject: Subject::Upkeep, server: Server::ONLY, operation }, PATIENCE).await.unwrap();
     }
     assert_eq!(tokio::time::timeout(PATIENCE, watch.next()).await, Ok(Some(WatchReport::Began)));

@@ -98,7 +98,7 @@ impl ClaimLeases {
                 None => Answer::Conflict,
             },
             Operation::Release(slot, version) => self.release(leases, &slot, &version).await?,
-            Operation::Read { name, slots, waits: _ } => self.read(leases, name, slots).await?,
+            Operation::Read { name, slots, .. } => self.read(leases, name, slots).await?,
             Operation::ListOwn(id) => {
                 let slot = |object: &DynamicObject| Ok(claim(object).map(|(slot, _)| slot));
                 Answer::Slots(list(leases, &with_labels(objects.claims_of(id)), usize::MAX, slot).await?)

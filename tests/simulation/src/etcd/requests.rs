@@ -56,7 +56,7 @@ impl ModelledCluster {
 
     fn only_reads(&self, operation: &Operation) -> bool {
         match operation {
-            Operation::Expiry(Confirm(_)) => self.confirms_by_read(),
+            Operation::Expiry(Confirm(_)) | Operation::Read { holds: true, .. } => self.confirms_by_read(),
             Operation::Read { .. } | Operation::ListOwn(_) | Operation::ListClaims(_) | Operation::ListSpace(_) => true,
             _ => false,
         }

@@ -210,6 +210,7 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Etcd, Core(Sabotage::NoRaftTermCheck), Storm, 68..2000).of(Locks),
     trial(Etcd, Core(Sabotage::NoConfirm), Storm, 127..2000).of(Locks),
     trial(Etcd, Core(Sabotage::ConfirmByRead), Storm, 0..2000).of(Locks),
+    trial(Etcd, Core(Sabotage::HeldClaimByRead), Storm, 636..4000).of(Locks),
     trial(Etcd, Core(Sabotage::NoSessionMove), Storm, 14..2000).of(Locks),
     trial(Etcd, Core(Sabotage::RightBeforeMove), Storm, 56..2000).of(Locks),
     trial(Etcd, Core(Sabotage::RevokeBeforeMove), Storm, 0..2000).of(Locks),

@@ -121,12 +121,12 @@ impl Group {
                 }
                 self.round.follows_report = self.schedule.on_members_read_sent(turn.now.boot);
                 self.on_members_read_sent();
-                Operation::Read { name: self.name.members(), slots: 0..SLOTS_MAX, waits: false }
+                Operation::Read { name: self.name.members(), slots: 0..SLOTS_MAX, waits: false, holds: false }
             }
             (Step::Sessions, _) => Operation::Peer(ListSessions),
             (Step::Shards, Some(ShardsRead { of, next, .. })) => {
                 let slots = *next..(next + turn.cx.settings.store.limits.shards_per_read).min(*of);
-                Operation::Read { name: self.name.shards(), slots, waits: false }
+                Operation::Read { name: self.name.shards(), slots, waits: false, holds: false }
             }
             (Step::Shards, None) => unreachable!("the step ends with its read"),
         };
