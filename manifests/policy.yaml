@@ -57,6 +57,9 @@ spec:
     # Keys of labels and annotations that other admission rules set. This policy sees their changes as a part of the sidecar's patch.
     - name: allowedKeys
       expression: '[]'
+    # OpenShift writes these annotations during each update of a pod.
+    - name: openShiftKeys
+      expression: "['openshift.io/scc', 'security.openshift.io/validated-scc-subject-type']"
     - name: advice
       expression: "'If another admission rule sets it, add the key to the variable allowedKeys of this policy'"
     - name: changedLabels
@@ -72,7 +75,8 @@ spec:
         variables.changedLabels.filter(key, !(key in ['bellwether.dev/role', 'bellwether.dev/election', 'bellwether.dev/lock'] || key in variables.allowedKeys))
     - name: refusedAnnotations
       expression: >-
-        variables.changedAnnotations.filter(key, !(key == 'bellwether.dev/term' || key in variables.costKeys || key in variables.allowedKeys))
+        variables.changedAnnotations.filter(key, !(key == 'bellwether.dev/term' || key in variables.costKeys || key in variables.allowedKeys
+        || key in variables.openShiftKeys))
     # The second annotation says which deletion cost this sidecar has set.
     - name: costWasAbsentOrOwn
       expression: >-

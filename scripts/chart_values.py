@@ -31,7 +31,8 @@ PAGE_HEADER = """\
 
 This page lists the Helm values of both charts. The chart [bellwether](../charts/bellwether/README.md) installs your containers together
 with the sidecar. The library chart [bellwether-lib](../charts/bellwether-lib/README.md) adds the sidecar to your own chart, and has the
-same keys and defaults, except that it lacks the keys marked †. Both charts reject unknown keys and values that contradict each other.
+same keys, except those marked †, and the same defaults, unless a description says otherwise. Both charts reject unknown keys and values
+that contradict each other.
 
 "Default:" in a description says what applies if you leave the value empty. A default shown as … is too long for the table. You find it
 in [values.yaml](../charts/bellwether/values.yaml), whose comments also explain many values in more detail. `make generate` writes this
@@ -58,6 +59,10 @@ entry of a map that is `null`, such as a label or `sidecar.resources.limits`, is
 
 Helm 4 ignores a `null` for a subchart in the parent chart's own `values.yaml`, so the default applies there. Write `false` or `[]` instead.
 
+A value that names an address or a Secret can be a template, as in `etcd.endpoints: ["http://{{{{ .Release.Name }}}}-etcd:2379"]`. These are the
+values whose key ends in {templates},
+the two global values below, and the references to Secrets in variables and volumes. All other texts stay as you wrote them.
+
 Both charts also read two global values. `global.imageRegistry` is the registry for the charts' own images, unless you set a registry for
 an image. It never applies to your containers. `global.imagePullSecrets` adds image pull Secrets to all pods.
 """
@@ -66,7 +71,6 @@ SECTIONS = {
     "nameOverride": "Names and workload",
     "containers": "Your containers and pods",
     "networkPolicy": "NetworkPolicy",
-    "test": "Helm test",
     "image": "Sidecar image",
     "election": "Election and store",
     "etcd": "etcd",
@@ -77,6 +81,8 @@ SECTIONS = {
     "exec": "Singleton process",
     "serviceAccount": "Permissions",
     "leaderPort": "Routing",
+    "podDisruptionBudget": "Node drains",
+    "test": "Helm test",
     "metrics": "Monitoring",
 }
 # Longer lists and maps would make the table too wide.
@@ -101,6 +107,10 @@ SWITCHES_BESIDE_A_NAME = ("serviceAccount.create", "service.headless.enabled")
 # `podAntiAffinity: null` turns the chart's own rule off. `rollingUpdate: null` tells the API server to remove that field. A null in the
 # two other maps removes a field that the chart would set.
 KEEP_NULLS = ("affinity", "workload.strategy", "extraPodSpec", "service.leader.extraSpec")
+# The values with these keys name an address or a Secret. In an umbrella chart, such a name often contains the release's.
+TEMPLATES = (
+    "endpoints", "url", "serverName", "target", "listen", "registry", "repository", "existingSecret", "existingConfigMap", "pullSecrets",
+)
 TYPES = {bool: "boolean", int: "integer", str: "string", list: "array", dict: "object"}
 
 
@@ -151,14 +161,12 @@ def as_lines(values: dict[str, Entry]) -> list[str]:
 
 
 def merged(library: dict[str, Entry], own: dict[str, Entry]) -> dict[str, Entry]:
-    """The library's entries, then the chart's own. Of a value that both have, the chart gives only the description."""
+    """The library's entries, then the chart's own. Of a value that both have, the chart's replaces the library's."""
     values = library | own
     for key in library.keys() & own.keys():
         theirs, ours = library[key], own[key]
         if theirs.description() is None:
             values[key] = Entry(theirs.above, theirs.lines[:1] + as_lines(merged(theirs.children(), ours.children())))
-        else:
-            values[key] = Entry(ours.above, theirs.lines)
     return values
 
 
@@ -206,6 +214,7 @@ def rules(group: Any, values: dict[str, Entry], prefix: str = "") -> Any:
     ifNull      what null means, if not the default
     beside      the key of the same group without which `ifNull` does not apply
     keepsNulls  true for a map whose fields may stay null
+    isTemplate  true if Helm renders the templates in the value
     form        the form of the text, or of each item
     """
     found: Any = {}
@@ -228,6 +237,8 @@ def rules(group: Any, values: dict[str, Entry], prefix: str = "") -> Any:
             rule |= {"ifNull": False, "beside": "name"}
         if path in KEEP_NULLS:
             rule["keepsNulls"] = True
+        if key in TEMPLATES:
+            rule["isTemplate"] = True
         if form := schema.get("items", schema).get("form"):
             rule["form"] = form
     return found
@@ -273,7 +284,7 @@ def listed(paths: Iterable[str]) -> str:
 
 
 def page(application: dict[str, Entry], library: dict[str, Entry]) -> str:
-    """The charts have the same defaults (see `merged`), but an empty value can mean something else in the library."""
+    """The defaults are the application chart's. Where a value means something else in the library, its description says so."""
     theirs = dict(described(library))
     rows, headings = [], dict(SECTIONS)
     for key, entry in described(application):
@@ -284,7 +295,8 @@ def page(application: dict[str, Entry], library: dict[str, Entry]) -> str:
             description += f". **In the library:** {other}"
         cells = [f"`{key}`" if key in theirs else f"`{key}`†", default_cell(entry.default()), description]
         rows.append("| " + " | ".join(cell.replace("|", r"\|") for cell in cells) + " |\n")
-    exceptions: Any = {"switches": SWITCHES, "removed": REMOVED, "beside": SWITCHES_BESIDE_A_NAME, "kept": KEEP_NULLS}
+    exceptions: Any = {"switches": SWITCHES, "removed": REMOVED, "beside": SWITCHES_BESIDE_A_NAME, "kept": KEEP_NULLS,
+                       "templates": TEMPLATES}
     return PAGE_HEADER.format(**{name: listed(paths) for name, paths in exceptions.items()}) + "".join(rows)
 
 

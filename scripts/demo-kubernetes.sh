@@ -20,8 +20,10 @@ KUBECONFIG=$(<"$BELLWETHER_CLUSTER/server")/admin.kubeconfig
 export KUBECONFIG PATH=$BELLWETHER_KUBE_ASSETS:$BELLWETHER_HELM_BIN:$PATH
 readonly pods=(kubectl get pods --label-columns bellwether.dev/role --output wide)
 
-say '$ helm install demo charts/bellwether'
-helm-4 install demo charts/bellwether --wait --timeout 3m >/dev/null 2>&1
+# These nodes have no StorageClass.
+readonly store=etcd.trial.enabled=true,etcd.trial.persistence.enabled=false
+say "\$ helm install demo charts/bellwether --set $store"
+helm-4 install demo charts/bellwether --set "$store" --wait --timeout 3m >/dev/null 2>&1
 until kubectl get pods --selector bellwether.dev/role=leader --output name | grep -q .; do sleep 0.2; done
 "${pods[@]}"
 

@@ -38,6 +38,8 @@ CLUSTERS: dict[str, tuple[str, list[str]]] = {version: (version, []) for version
 }
 # Both Helms must render the same for these clusters, which differ most: the oldest, and the newest with an API of its own.
 COMPARED = (VERSIONS[0], "openshift")
+# The chart refuses values without a store. Any other store replaces this one.
+TRIAL = "--set=etcd.trial.enabled=true"
 EXAMPLE = "bellwether-lib/examples/shop"
 EXCEPTIONS = Path("scripts/lint-charts.exceptions")
 
@@ -148,7 +150,7 @@ def wrong_shapes(rendered: Path, shapes: list[tuple[str, str, int]]) -> Findings
 def not_refused(chart: Path, arguments: str, *parts: str) -> Findings:
     """Both Helms must refuse the arguments, with a message that has these parts."""
     for helm in HELMS:
-        done = run(helm, "template", "demo", chart, "--kube-version=1.27.0", *shlex.split(arguments))
+        done = run(helm, "template", "demo", chart, "--kube-version=1.27.0", TRIAL, *shlex.split(arguments))
         if done.returncode == 0:
             yield f"{helm} accepts {arguments}"
         elif missing := [part for part in parts if part not in done.stderr]:
@@ -166,7 +168,7 @@ def timings_differ(chart: Path, case: Any) -> Findings:
     arguments = f"--set={','.join(values)}"
     if refusal := case.get("refused"):
         return not_refused(chart, arguments, refusal["chart"])
-    return fails(HELM, "template", "demo", chart, "--kube-version=1.27.0", arguments)
+    return fails(HELM, "template", "demo", chart, "--kube-version=1.27.0", TRIAL, arguments)
 
 
 def nulls_differ(charts: Path, folder: Path) -> Findings:

@@ -54,14 +54,22 @@ def without_nulls(values: Values) -> Values:
     return {key: without_nulls(value) if isinstance(value, dict) else value for key, value in values.items() if value is not None}
 
 
+def with_store(values: Values) -> Values:
+    """The chart refuses values without a store."""
+    etcd = values.get("etcd") or {}
+    return values | {"etcd": etcd | {"trial": (etcd.get("trial") or {}) | {"enabled": True}}}
+
+
 def cases(chart: Path) -> Iterator[tuple[str, Values, Values]]:
     """A name, the values with null, and those without."""
+    return ((name, with_store(nulls), with_store(plain)) for name, nulls, plain in cases_without_store(chart))
+
+
+def cases_without_store(chart: Path) -> Iterator[tuple[str, Values, Values]]:
     paths = [path for path, _ in chart_values.described(chart_values.read(chart / "values.yaml"))]
-    # An empty list replaces a default, but Helm merges an empty map with it.
-    empty: Values = {"topologySpreadConstraints": []}
     for number, base in enumerate(BASES):
         nulls = dict.fromkeys(path for path in paths if path not in OFF and path not in REMOVED)
-        yield f"values-{number}", nested(nulls | base), nested(empty | base)
+        yield f"values-{number}", nested(nulls | base), nested(base)
     for depth in range(1, max(path.count(".") for path in paths) + 1):
         yield f"groups-{depth}", nested(dict.fromkeys(".".join(path.split(".")[:depth]) for path in paths if path.count(".") >= depth)), {}
     named = {"workload.kind": "StatefulSet", "serviceAccount.name": "mine"}

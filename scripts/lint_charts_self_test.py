@@ -82,8 +82,10 @@ DRIFTS = [
     ("charts/bellwether/values.schema.json", '"maxItems": 16', '"maxItems": 17', '- +"maxItems": 17'),
     # The page gets a row without the plain comment, a mark if the library lacks the key, and the library's description if it differs.
     ("charts/bellwether-lib/values.yaml", "log:\n", "log:\n  # -- A | B\n  # More\n  new: 1\n", r"\+\| `log.new` \| `1` \| A \\\| B \|\n"),
-    ("charts/bellwether/values.own.yaml", "test:\n", f"test:\n  # -- Long\n  new: [{'a' * 40}]\n", r"\+\| `test.new`† \| … \| Long \|"),
-    ("charts/bellwether-lib/values.yaml", "# -- Up to 16", "# -- Up to 17", r"\+\| `etcd.endpoints` .*16.*In the library.*Up to 17"),
+    ("charts/bellwether/values.own.yaml", "injection:\n", f"injection:\n  # -- Long\n  new: [{'a' * 40}]\n",
+     r"\+\| `injection.new`† \| … \| Long \|"),
+    ("charts/bellwether-lib/values.yaml", "# -- Create a PodDisruptionBudget", "# -- Other",
+     r"\+\| `podDisruptionBudget.enabled` .*Create.*In the library.*Other"),
     ("manifests/trial.yaml", "\n", "\ndrifted: true\n", "-drifted: true"),
 ]
 

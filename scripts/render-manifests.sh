@@ -35,21 +35,22 @@ without_namespace() {
   sed -E -e "/^ *namespace: \"$namespace\"\$/d" -e "s/\\.$namespace\\.svc//"
 }
 
-# Adds the labels that manifests/policy.yaml reads: the election of a service account, and the Lease that it may write.
+# Adds the labels that the policies read: the election of a service account, the Lease that it may write, and its own policies.
 with_account_labels() {
   awk -v election="$1" -v lease="$2" '
     /^---/ { account = 0 }
     /^kind: ServiceAccount$/ { account = 1 }
     { print }
-    account && /^  labels:$/ { print "    bellwether.dev/election: " election }
+    account && /^  labels:$/ { print "    bellwether.dev/election: " election; print "    bellwether.dev/policy: " election }
     account && /^  labels:$/ && lease { print "    bellwether.dev/lease: " lease }'
 }
 
-# workload RELEASE [ARGUMENT…]: renders the workload without the chart's policy, which is for one release.
+# workload RELEASE [ARGUMENT…]: renders the workload. The chart's policies are for one namespace, so it gets others.
 workload() {
   local lease=
   if [[ " $* " == *' lock.kind=lease '* ]]; then lease=$1-bellwether; fi
   render "$@" --set admissionPolicy.enabled=false | without_namespace | with_account_labels "$1-bellwether" "$lease"
+  own_policy "$1-bellwether" "$lease"
 }
 
 # The chart's policies contain the names of one release's service account, election and Lease. These policies read the
@@ -73,6 +74,24 @@ policy() {
     -e 's/^  failurePolicy: Fail$/&\n  # Each account with this label is a parameter of the policy. The API server has all accounts in its cache anyway.\n  paramKind: {apiVersion: v1, kind: ServiceAccount}/' \
     -e 's/^  validationActions: .*$/&\n  # The accounts in the namespace of the changed object.\n  paramRef:\n    selector:\n      matchExpressions:\n        - {key: bellwether.dev\/election, operator: Exists}\n    parameterNotFoundAction: Allow/' |
     sed -e '/^  policyName: leases\./,$ s/{key: bellwether.dev\/election,/{key: bellwether.dev\/lease,/'
+}
+
+# own_policy NAME LEASE: the same policies for the accounts of one file, and without the second if LEASE is empty. They have their own
+# names, so that whoever deletes the file's objects does not delete the policies of all other workloads.
+own_policy() {
+  policy | awk -v lease="$2" '/^---/ { documents++ } lease || documents <= 2' | sed -E \
+    -e "s/^(  (name|policyName): (sidecars|leases))\\./\\1-$1./" \
+    -e 's/^metadata:$/&\n  labels: {app.kubernetes.io\/component: policy}/' \
+    -e "s/^        - \\{key: .*, operator: Exists\\}\$/&\\n        - {key: bellwether.dev\\/policy, operator: In, values: [$1]}/"
+}
+
+# manifests/exec.yaml is written by hand, up to this line.
+readonly rendered_from_here='# scripts/render-manifests.sh writes the rest of this file.'
+
+write_exec() {
+  local text
+  text=$(sed "/^${rendered_from_here//\//\\/}\$/q" manifests/exec.yaml && echo '# yamllint disable' && own_policy singleton singleton)
+  echo "$text" >manifests/exec.yaml
 }
 
 # Kustomize cannot write names into the alerts' expressions, so users replace two placeholders. These are in upper case, which
@@ -107,29 +126,32 @@ render_all() {
     --set etcd.tls.ca.existingSecret=demo-etcd-client
     --set etcd.tls.client.existingSecret=demo-etcd-client
   )
-  local warning='
+  # shellcheck disable=SC2016 # Markdown
+  local policies='
 
-WARNING: apply manifests/policy.yaml too. Without it, a token that is stolen from a sidecar can change the image of every pod in the
-namespace'
-  workload trial | write trial.yaml 'A poller in three replicas, each with the sidecar, and one etcd member. Only for trying things out.
+The admission policies at the end limit what the token of a sidecar can change, in each namespace that has this file. They need Kubernetes
+1.30 and a cluster administrator. To go without them, add --selector app.kubernetes.io/component!=policy to `kubectl apply`. Add it to
+`kubectl delete` too while another namespace has this file.'
+  workload trial --set etcd.trial.enabled=true | write trial.yaml 'A poller in three replicas, each with the sidecar, and one etcd member. Only for trying things out.
 
   kubectl create namespace trial
   kubectl apply --namespace trial --filename manifests/trial.yaml
   kubectl get pods --namespace trial --label-columns bellwether.dev/role --watch
 
-It works in any namespace, also in one that enforces the restricted Pod Security Standard.'"$warning."
+It works in any namespace, also in one that enforces the restricted Pod Security Standard. etcd needs a default StorageClass.'"$policies"
   workload demo "${mutual_tls[@]}" | write external-etcd.yaml 'A poller in three replicas, each with the sidecar, for your own etcd with mutual TLS. Replace the poller with your containers, and
 put your endpoints into BELLWETHER_ETCD_ENDPOINTS. The certificates come from a Secret:
 
   kubectl create secret generic demo-etcd-client --namespace NAMESPACE --from-file ca.crt --from-file tls.crt --from-file tls.key
-  kubectl apply --namespace NAMESPACE --filename manifests/external-etcd.yaml'"$warning."
+  kubectl apply --namespace NAMESPACE --filename manifests/external-etcd.yaml'"$policies"
   workload lease --set lock.kind=lease | write lease.yaml 'A poller in three replicas, each with the sidecar, without an etcd: the lock is a Lease object of Kubernetes, which the sidecars
 create. Replace the poller with your containers.
 
   kubectl apply --namespace NAMESPACE --filename manifests/lease.yaml
-  kubectl get lease --namespace NAMESPACE lease-bellwether'"$warning, and create any Lease there."
-  render example --set fullnameOverride=example --show-only templates/etcd-trial.yaml | without_namespace |
-    write examples/etcd/etcd.yaml 'One etcd member, only for trying things out.'
+  kubectl get lease --namespace NAMESPACE lease-bellwether'"$policies"
+  write_exec
+  render example --set fullnameOverride=example,etcd.trial.enabled=true --show-only templates/etcd-trial.yaml | without_namespace |
+    write examples/etcd/etcd.yaml 'One etcd member, only for trying things out. It needs a default StorageClass.'
   monitoring | write monitoring.yaml 'A PodMonitor and the alerts for the workload WORKLOAD in the namespace NAMESPACE. They need the Prometheus Operator.
 "Alerts" in docs/add-to-a-workload.md has the command that fills in both names.'
   policy | write policy.yaml 'Limits what a sidecar may change in pods: only the role label, the term annotation, and its own lock label and deletion cost, and

@@ -44,7 +44,7 @@ lock:
   # -- Store of the leader lock: `etcd`, `lease`, `postgres` or `queue`. Stop all pods before you change it, or two replicas could lead
   # `etcd` uses a key in etcd. `lease` uses a Kubernetes Lease, which is as available as the API server. `postgres` uses a row in
   # PostgreSQL. With `queue`, the oldest etcd key under `election.lockKey` leads, so that Go programs and `etcdctl elect` can join the
-  # election. All replicas must use the same store: docs/stores.md.
+  # election. All replicas must use the same store: docs/stores.md. The chart refuses `etcd` and `queue` until you name an etcd.
   kind: etcd
   # -- Name of the Lease object in the release's namespace, with `lock.kind: lease`. Default: the name of the election
   leaseName: ""
@@ -129,13 +129,12 @@ postgres:
 # Write durations as 15s, 500ms or 1m30s. An empty value selects the default: docs/stores.md#timings. Before it installs anything, the
 # chart checks that keepaliveInterval + 2 × attemptTimeout + safetyMargin ≤ leaseTtl, and that answerValidity ≤ drainTimeout.
 timings:
-  # -- Fast failover time, such as `3s`. Also set `leaseTtl: 15s`, or nobody leads for up to 5 minutes if leader and deputy both fail
+  # -- Fast failover time, such as `3s`, after which a standby replaces a leader that has crashed. Default: no fast failover
   # This value turns on the deputy: a standby that watches the leader, and releases the leader lock once the leader has been silent this
-  # long. If both fail together, as in a power loss, the other replicas must wait for the lease TTL. `failoverTime` alone raises that TTL
-  # to 5 minutes (1 minute with PostgreSQL). The failover time must be at least `2s`, and is not available with `lock.kind: queue`:
-  # docs/kubernetes.md#a-deputy.
+  # long. If both fail together, as in a power loss, the other replicas must wait for the lease TTL. The failover time must be at least
+  # `2s` and shorter than that TTL, and is not available with `lock.kind: queue`: docs/kubernetes.md#a-deputy.
   failoverTime: ""
-  # -- How long the leader lock lasts without a renewal. Default: `15s`, but `5m` if `failoverTime` is set (`1m` with PostgreSQL)
+  # -- How long the leader lock lasts without a renewal. Default: `15s`
   # Without a deputy, the failover after a crash of the leader takes up to this long.
   leaseTtl: ""
   # -- How long named locks and shards last without a renewal. Default: `leaseTtl`, but at most `15s` if `failoverTime` is set
@@ -265,8 +264,8 @@ sidecar:
     limits:
       memory: 64Mi
   # -- Security context of the sidecar. The default meets the restricted Pod Security Standard
-  # The default does not rely on the pod's security context. On OpenShift the chart omits the ID 65532, so that OpenShift can assign an ID
-  # from the namespace's range.
+  # The default does not rely on the pod's security context. On OpenShift the chart omits the ID 65532 and the seccomp profile
+  # `RuntimeDefault`, so that the pod's security context constraint decides both.
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532
@@ -365,9 +364,9 @@ admissionPolicy:
   # For example `[team]`, if Kyverno adds that label. The policy cannot tell such a change from one that the sidecar made. The sidecar's
   # token can also change the keys that you list. On a Lease, these keys do not count towards the size limit.
   allowedKeys: []
-  # -- Apply the admission policies to `rbac.serviceAccounts` too. Recommended, unless your application itself changes pods or Leases
-  # For example, the policies would reject an operator's writes to pods.
-  allAccounts: false
+  # -- Apply the admission policies to `rbac.serviceAccounts` too. Default: the same as `admissionPolicy.enabled`
+  # Set it to false if your application itself changes pods or Leases, as an operator does, because the policies would reject those writes.
+  allAccounts: null
 
 # The leader port is a proxy in every sidecar that forwards connections to the leader's application. Connections wait while there is no
 # leader, so the leader's Service keeps working during a rollout: docs/routing.md#the-leader-port.
@@ -383,7 +382,7 @@ leaderPort:
   # -- Port on which the proxy to the leader listens, at the address `telemetry.host`
   port: 4042
   # -- Port of your application to which the proxy forwards. Default: the target port of the leader's Service
-  # The library chart requires this value if the target port is a name.
+  # The library's single templates require this value if the target port is a name.
   forward: null
   # -- Point the leader's Service at the proxies of all replicas, not at the pod labelled leader. The Service must have a single port
   service: true
@@ -403,8 +402,9 @@ service:
     name: ""
     # -- Type of the leader's Service: `ClusterIP`, `NodePort` or `LoadBalancer`
     type: ClusterIP
-    # -- Ports of the leader's Service. If the list is empty, the chart creates no Service
-    # For example `[{name: http, port: 80, targetPort: http}]`.
+    # -- Ports of the leader's Service. Default: the TCP ports that your containers declare
+    # For example `[{name: http, port: 80, targetPort: http}]`. If there are no ports at all, the chart creates no Service. The library's
+    # single templates do not see your containers, so they have no default.
     ports: []
     # -- Additional labels of the leader's Service
     labels: {}
@@ -412,6 +412,21 @@ service:
     annotations: {}
     # -- Additional fields for the `spec` of the leader's Service, such as `loadBalancerClass` or `externalTrafficPolicy`
     extraSpec: {}
+
+podDisruptionBudget:
+  # -- Create a PodDisruptionBudget. Default: `false`, because a second budget for the same pods blocks every eviction
+  # Turn it on unless your chart has a budget of its own, so that node drains do not evict several replicas at once.
+  enabled: false
+  # -- Number or percentage of pods that may be unavailable during evictions
+  maxUnavailable: 1
+  # -- Number or percentage of pods that must stay available during evictions. Overrides `maxUnavailable`
+  minAvailable: ""
+
+test:
+  # -- Add a pod for `helm test`, which fails unless a replica leads
+  enabled: true
+  # -- Seconds that `helm test` waits for a leader to be elected
+  timeoutSeconds: 60
 
 metrics:
   # -- Add the annotations `prometheus.io/scrape`, `prometheus.io/port` and `prometheus.io/path` to the pods

@@ -1,4 +1,4 @@
-# The values that only this chart has, and the descriptions that differ from the library's. `make generate` merges them with the
+# The values that only this chart has, and those that differ from the library's. `make generate` merges them with the
 # library's values into values.yaml, and values.own.schema.json with the library's schema into values.schema.json.
 # A description is the one line with `--`.
 
@@ -107,7 +107,8 @@ podAnnotations: {}
 # your containers may do. The sidecar keeps its own strict settings.
 restrictContainers: true
 # -- Security context of the pods
-# Set `fsGroup` only if your own containers need it. The chart omits `runAsNonRoot` with `restrictContainers: false`.
+# Set `fsGroup` only if your own containers need it. The chart omits `runAsNonRoot` with `restrictContainers: false`, and the
+# seccomp profile `RuntimeDefault` on OpenShift.
 podSecurityContext:
   runAsNonRoot: true
   seccompProfile:
@@ -130,18 +131,15 @@ hostNetwork: false
 dnsPolicy: ""
 # -- Node selector of the pods
 nodeSelector: {}
-# -- Affinity rules of the pods. Unless you set a `podAntiAffinity`, the pods prefer to run in different zones
-# With `hostNetwork`, the default anti-affinity also requires different nodes.
+# -- Affinity rules of the pods. The chart adds a preference for different nodes, and for different zones unless you set a `podAntiAffinity`
+# With `hostNetwork`, the default anti-affinity also requires different nodes. `podAntiAffinity: null` turns all of these rules off.
 affinity: {}
 # -- Tolerations of the pods
 tolerations: []
-# -- Topology spread constraints of the pods. The default prefers different nodes, so that a node failure affects few replicas
+# -- Topology spread constraints of the pods, which replace the scheduler's default constraints
 # A constraint without a `labelSelector` selects this release's pods. The scheduler skips a node that lacks the topology label of any
 # constraint, so add a constraint for zones only if every node has a zone label.
-topologySpreadConstraints:
-  - maxSkew: 1
-    topologyKey: kubernetes.io/hostname
-    whenUnsatisfiable: ScheduleAnyway
+topologySpreadConstraints: []
 # -- PriorityClass of the pods
 priorityClassName: ""
 # -- RuntimeClass of the pods
@@ -154,10 +152,6 @@ extraPodSpec: {}
 podDisruptionBudget:
   # -- Create a PodDisruptionBudget, so that node drains do not evict several replicas at once
   enabled: true
-  # -- Number or percentage of pods that may be unavailable during evictions
-  maxUnavailable: 1
-  # -- Number or percentage of pods that must stay available during evictions. Overrides `maxUnavailable`
-  minAvailable: ""
 
 networkPolicy:
   # -- Create NetworkPolicies that allow only DNS, traffic between the sidecars, and what the other `networkPolicy` values permit
@@ -186,19 +180,12 @@ networkPolicy:
   # Add a rule for DNS if it does not use port 53. OpenShift uses 5353.
   extraEgress: []
 
-test:
-  # -- Seconds that `helm test` waits for a leader to be elected
-  timeoutSeconds: 60
-
 etcd:
-  # -- Up to 16 client URLs of the members of one etcd cluster, either all `http` or all `https`
-  # For example `[https://etcd-0.etcd:2379, …]`. If the list is empty, the chart installs a trial etcd: see `etcd.trial`.
-  endpoints: []
   # The trial etcd is a single member without TLS or a password, only for trying Bellwether out. No replica leads while its pod is down.
-  # Its data is lost with the pod, unless `persistence` is enabled.
+  # A NetworkPolicy admits only the pods of its namespace, except with `hostNetwork`.
   trial:
     # -- Install a single-member trial etcd if the store is etcd and `etcd.endpoints` is empty. Do not use it in production
-    enabled: true
+    enabled: false
     image:
       # -- Registry of the trial etcd's image. Default: `global.imageRegistry`, else the registry in `etcd.trial.image.repository`
       registry: ""
@@ -212,9 +199,9 @@ etcd:
       # -- Pull policy of the trial etcd's image: `Always`, `IfNotPresent` or `Never`
       pullPolicy: IfNotPresent
     persistence:
-      # -- Keep the trial etcd's data in a PersistentVolumeClaim. To change this after installation, you must stop all pods
-      # For the steps, see docs/kubernetes.md#the-trial-etcd.
-      enabled: false
+      # -- Keep the trial etcd's data in a PersistentVolumeClaim. If false, the data is lost with etcd's pod. Default: `true`
+      # To change this after installation, you must stop all pods: docs/kubernetes.md#the-trial-etcd.
+      enabled: null
       # -- Size of the trial etcd's PersistentVolumeClaim, or of its emptyDir without persistence
       size: 1Gi
       # -- StorageClass of the trial etcd's volume. Default: the cluster's default StorageClass
@@ -234,10 +221,6 @@ etcd:
     tolerations: []
 
 service:
-  leader:
-    # -- Ports of the leader's Service. Default: the TCP ports that your containers declare
-    # For example `[{name: http, port: 80, targetPort: http}]`. If there are no ports at all, the chart creates no Service.
-    ports: []
   # Only a StatefulSet gets a headless Service.
   headless:
     # -- Create a headless Service for a StatefulSet, which gives each pod its own DNS name

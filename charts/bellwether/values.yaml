@@ -107,7 +107,8 @@ podAnnotations: {}
 # your containers may do. The sidecar keeps its own strict settings.
 restrictContainers: true
 # -- Security context of the pods
-# Set `fsGroup` only if your own containers need it. The chart omits `runAsNonRoot` with `restrictContainers: false`.
+# Set `fsGroup` only if your own containers need it. The chart omits `runAsNonRoot` with `restrictContainers: false`, and the
+# seccomp profile `RuntimeDefault` on OpenShift.
 podSecurityContext:
   runAsNonRoot: true
   seccompProfile:
@@ -130,18 +131,15 @@ hostNetwork: false
 dnsPolicy: ""
 # -- Node selector of the pods
 nodeSelector: {}
-# -- Affinity rules of the pods. Unless you set a `podAntiAffinity`, the pods prefer to run in different zones
-# With `hostNetwork`, the default anti-affinity also requires different nodes.
+# -- Affinity rules of the pods. The chart adds a preference for different nodes, and for different zones unless you set a `podAntiAffinity`
+# With `hostNetwork`, the default anti-affinity also requires different nodes. `podAntiAffinity: null` turns all of these rules off.
 affinity: {}
 # -- Tolerations of the pods
 tolerations: []
-# -- Topology spread constraints of the pods. The default prefers different nodes, so that a node failure affects few replicas
+# -- Topology spread constraints of the pods, which replace the scheduler's default constraints
 # A constraint without a `labelSelector` selects this release's pods. The scheduler skips a node that lacks the topology label of any
 # constraint, so add a constraint for zones only if every node has a zone label.
-topologySpreadConstraints:
-  - maxSkew: 1
-    topologyKey: kubernetes.io/hostname
-    whenUnsatisfiable: ScheduleAnyway
+topologySpreadConstraints: []
 # -- PriorityClass of the pods
 priorityClassName: ""
 # -- RuntimeClass of the pods
@@ -150,14 +148,6 @@ runtimeClassName: ""
 # `automountServiceAccountToken: true` gives your containers an API token, which has the sidecar's permissions too. With
 # `enableServiceLinks: true`, the sidecar takes the variables of a Service whose name begins with "bellwether" for its settings.
 extraPodSpec: {}
-
-podDisruptionBudget:
-  # -- Create a PodDisruptionBudget, so that node drains do not evict several replicas at once
-  enabled: true
-  # -- Number or percentage of pods that may be unavailable during evictions
-  maxUnavailable: 1
-  # -- Number or percentage of pods that must stay available during evictions. Overrides `maxUnavailable`
-  minAvailable: ""
 
 networkPolicy:
   # -- Create NetworkPolicies that allow only DNS, traffic between the sidecars, and what the other `networkPolicy` values permit
@@ -185,10 +175,6 @@ networkPolicy:
   # -- Additional egress rules for the pods' NetworkPolicy, for example for the connections that your application opens
   # Add a rule for DNS if it does not use port 53. OpenShift uses 5353.
   extraEgress: []
-
-test:
-  # -- Seconds that `helm test` waits for a leader to be elected
-  timeoutSeconds: 60
 
 image:
   # -- Registry of the sidecar image. Default: `global.imageRegistry`, else the registry that the chart was published to, if any
@@ -232,7 +218,7 @@ lock:
   # -- Store of the leader lock: `etcd`, `lease`, `postgres` or `queue`. Stop all pods before you change it, or two replicas could lead
   # `etcd` uses a key in etcd. `lease` uses a Kubernetes Lease, which is as available as the API server. `postgres` uses a row in
   # PostgreSQL. With `queue`, the oldest etcd key under `election.lockKey` leads, so that Go programs and `etcdctl elect` can join the
-  # election. All replicas must use the same store: docs/stores.md.
+  # election. All replicas must use the same store: docs/stores.md. The chart refuses `etcd` and `queue` until you name an etcd.
   kind: etcd
   # -- Name of the Lease object in the release's namespace, with `lock.kind: lease`. Default: the name of the election
   leaseName: ""
@@ -245,7 +231,7 @@ lock:
 # The connection to etcd, if `lock.kind` is `etcd` or `queue`: docs/etcd.md.
 etcd:
   # -- Up to 16 client URLs of the members of one etcd cluster, either all `http` or all `https`
-  # For example `[https://etcd-0.etcd:2379, …]`. If the list is empty, the chart installs a trial etcd: see `etcd.trial`.
+  # For example `[https://etcd-0.etcd:2379, …]`.
   endpoints: []
   tls:
     # The certificate of the CA that signed etcd's certificates. With `https` endpoints, set one of `existingSecret`, `existingConfigMap`
@@ -288,10 +274,10 @@ etcd:
     # -- Path of the file with the password of `etcd.auth.user`, in the sidecar container
     passwordFile: ""
   # The trial etcd is a single member without TLS or a password, only for trying Bellwether out. No replica leads while its pod is down.
-  # Its data is lost with the pod, unless `persistence` is enabled.
+  # A NetworkPolicy admits only the pods of its namespace, except with `hostNetwork`.
   trial:
     # -- Install a single-member trial etcd if the store is etcd and `etcd.endpoints` is empty. Do not use it in production
-    enabled: true
+    enabled: false
     image:
       # -- Registry of the trial etcd's image. Default: `global.imageRegistry`, else the registry in `etcd.trial.image.repository`
       registry: ""
@@ -305,9 +291,9 @@ etcd:
       # -- Pull policy of the trial etcd's image: `Always`, `IfNotPresent` or `Never`
       pullPolicy: IfNotPresent
     persistence:
-      # -- Keep the trial etcd's data in a PersistentVolumeClaim. To change this after installation, you must stop all pods
-      # For the steps, see docs/kubernetes.md#the-trial-etcd.
-      enabled: false
+      # -- Keep the trial etcd's data in a PersistentVolumeClaim. If false, the data is lost with etcd's pod. Default: `true`
+      # To change this after installation, you must stop all pods: docs/kubernetes.md#the-trial-etcd.
+      enabled: null
       # -- Size of the trial etcd's PersistentVolumeClaim, or of its emptyDir without persistence
       size: 1Gi
       # -- StorageClass of the trial etcd's volume. Default: the cluster's default StorageClass
@@ -355,13 +341,12 @@ postgres:
 # Write durations as 15s, 500ms or 1m30s. An empty value selects the default: docs/stores.md#timings. Before it installs anything, the
 # chart checks that keepaliveInterval + 2 × attemptTimeout + safetyMargin ≤ leaseTtl, and that answerValidity ≤ drainTimeout.
 timings:
-  # -- Fast failover time, such as `3s`. Also set `leaseTtl: 15s`, or nobody leads for up to 5 minutes if leader and deputy both fail
+  # -- Fast failover time, such as `3s`, after which a standby replaces a leader that has crashed. Default: no fast failover
   # This value turns on the deputy: a standby that watches the leader, and releases the leader lock once the leader has been silent this
-  # long. If both fail together, as in a power loss, the other replicas must wait for the lease TTL. `failoverTime` alone raises that TTL
-  # to 5 minutes (1 minute with PostgreSQL). The failover time must be at least `2s`, and is not available with `lock.kind: queue`:
-  # docs/kubernetes.md#a-deputy.
+  # long. If both fail together, as in a power loss, the other replicas must wait for the lease TTL. The failover time must be at least
+  # `2s` and shorter than that TTL, and is not available with `lock.kind: queue`: docs/kubernetes.md#a-deputy.
   failoverTime: ""
-  # -- How long the leader lock lasts without a renewal. Default: `15s`, but `5m` if `failoverTime` is set (`1m` with PostgreSQL)
+  # -- How long the leader lock lasts without a renewal. Default: `15s`
   # Without a deputy, the failover after a crash of the leader takes up to this long.
   leaseTtl: ""
   # -- How long named locks and shards last without a renewal. Default: `leaseTtl`, but at most `15s` if `failoverTime` is set
@@ -491,8 +476,8 @@ sidecar:
     limits:
       memory: 64Mi
   # -- Security context of the sidecar. The default meets the restricted Pod Security Standard
-  # The default does not rely on the pod's security context. On OpenShift the chart omits the ID 65532, so that OpenShift can assign an ID
-  # from the namespace's range.
+  # The default does not rely on the pod's security context. On OpenShift the chart omits the ID 65532 and the seccomp profile
+  # `RuntimeDefault`, so that the pod's security context constraint decides both.
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532
@@ -591,9 +576,9 @@ admissionPolicy:
   # For example `[team]`, if Kyverno adds that label. The policy cannot tell such a change from one that the sidecar made. The sidecar's
   # token can also change the keys that you list. On a Lease, these keys do not count towards the size limit.
   allowedKeys: []
-  # -- Apply the admission policies to `rbac.serviceAccounts` too. Recommended, unless your application itself changes pods or Leases
-  # For example, the policies would reject an operator's writes to pods.
-  allAccounts: false
+  # -- Apply the admission policies to `rbac.serviceAccounts` too. Default: the same as `admissionPolicy.enabled`
+  # Set it to false if your application itself changes pods or Leases, as an operator does, because the policies would reject those writes.
+  allAccounts: null
 
 # The leader port is a proxy in every sidecar that forwards connections to the leader's application. Connections wait while there is no
 # leader, so the leader's Service keeps working during a rollout: docs/routing.md#the-leader-port.
@@ -609,7 +594,7 @@ leaderPort:
   # -- Port on which the proxy to the leader listens, at the address `telemetry.host`
   port: 4042
   # -- Port of your application to which the proxy forwards. Default: the target port of the leader's Service
-  # The library chart requires this value if the target port is a name.
+  # The library's single templates require this value if the target port is a name.
   forward: null
   # -- Point the leader's Service at the proxies of all replicas, not at the pod labelled leader. The Service must have a single port
   service: true
@@ -630,7 +615,8 @@ service:
     # -- Type of the leader's Service: `ClusterIP`, `NodePort` or `LoadBalancer`
     type: ClusterIP
     # -- Ports of the leader's Service. Default: the TCP ports that your containers declare
-    # For example `[{name: http, port: 80, targetPort: http}]`. If there are no ports at all, the chart creates no Service.
+    # For example `[{name: http, port: 80, targetPort: http}]`. If there are no ports at all, the chart creates no Service. The library's
+    # single templates do not see your containers, so they have no default.
     ports: []
     # -- Additional labels of the leader's Service
     labels: {}
@@ -648,6 +634,20 @@ service:
     publishNotReadyAddresses: true
     # -- Annotations of the headless Service
     annotations: {}
+
+podDisruptionBudget:
+  # -- Create a PodDisruptionBudget, so that node drains do not evict several replicas at once
+  enabled: true
+  # -- Number or percentage of pods that may be unavailable during evictions
+  maxUnavailable: 1
+  # -- Number or percentage of pods that must stay available during evictions. Overrides `maxUnavailable`
+  minAvailable: ""
+
+test:
+  # -- Add a pod for `helm test`, which fails unless a replica leads
+  enabled: true
+  # -- Seconds that `helm test` waits for a leader to be elected
+  timeoutSeconds: 60
 
 metrics:
   # -- Add the annotations `prometheus.io/scrape`, `prometheus.io/port` and `prometheus.io/path` to the pods

@@ -247,11 +247,11 @@
   message: global.imagePullSecrets has an item that is not the name of a Secret
 - arguments: --set timings.failoverTime=3s,lock.kind=queue
   message: timings.failoverTime is set, but lock.kind is queue
-- arguments: --set timings.failoverTime=5m
-  message: timings.failoverTime 300s is not shorter than the lease of 300s
+- arguments: --set timings.failoverTime=15s
+  message: 'the lease of 15s, after which another replica takes over anyway: lower it, or raise the lease, as with timings.leaseTtl=30s'
 - arguments: --set timings.failoverTime=3s --set 'sidecar.extraArgs={--lease-ttl=3s}'
   message: is not shorter than the lease of 3s
-- arguments: --set timings.failoverTime=3s,timings.safetyMargin=290s
+- arguments: --set timings.failoverTime=3s,timings.leaseTtl=5m,timings.safetyMargin=290s
   message: keepaliveInterval 10s + 2 × attemptTimeout 3s + safetyMargin 290s = 306s > 300s
 - arguments: --set timings.failoverTime=3s --set 'sidecar.extraArgs={--stop-timeout=1401ms}'
   message: 'before the deputy releases the lock: use at most 1s400ms'

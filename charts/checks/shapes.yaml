@@ -28,7 +28,11 @@
 # On OpenShift the chart's own ids are omitted, because OpenShift would refuse them. Ids from the values stay.
 - [1.36/bare, 'runAs(User|Group): |fsGroup: ', 9]
 - [openshift/bare, 'runAs(User|Group): |fsGroup: ', 0]
+- [openshift/bare, 'seccompProfile', 0]
 - [openshift/statefulset, 'runAsUser: 1000$|fsGroup: 1000$', 4]
+# The pods prefer different nodes, and keep the scheduler's default spread over zones.
+- [1.36/bare, 'topologyKey: kubernetes.io/hostname|topologySpreadConstraints', 1]
+- [1.36/shop, 'topologyKey: kubernetes.io/hostname|topologySpreadConstraints', 1]
 # On the node's network, two pods must not share a node, because they use the same ports.
 - [1.36/host-network, 'requiredDuringSchedulingIgnoredDuringExecution:', 1]
 - [1.36/bare, 'requiredDuringSchedulingIgnoredDuringExecution:', 0]
@@ -99,10 +103,10 @@
 - [1.36/bare, '--if-leader', 0]
 # Also without the role label, a copy of the pod must not lead.
 - [1.36/label-off, 'name: BELLWETHER_POD_ELECTION$', 1]
-# Without a workload there are no replicas. An account that the chart does not own gets the rights, and the policies only if asked for.
+# Without a workload there are no replicas. An account that the chart does not own gets the rights and the policies.
 - [1.36/no-workload, 'kind: (Deployment|StatefulSet|PodDisruptionBudget|MutatingAdmissionPolicy)$', 0]
 - [1.36/no-workload, '^    name: "web"$', 1]
-- [1.36/no-workload, 'serviceaccount:demo:web', 0]
+- [1.36/no-workload, 'serviceaccount:demo:web', 1]
 - [1.36/no-workload, 'targetPort: web$', 1]
 - [1.36/injection, 'serviceaccount:demo:web.*serviceaccount:demo:worker', 1]
 - [1.36/injection, 'kind: MutatingAdmissionPolicy(Binding)?$', 2]
@@ -111,12 +115,10 @@
 - [1.36/bare, 'cluster-token=.*\$\(DEMO_BELLWETHER_ETCD_TRIAL_SERVICE_HOST\)$|enableServiceLinks: true', 2]
 # The deputy is off by default. The observer of `helm test` gets its timings, but no port.
 - [1.36/bare, '(?i)failover|heartbeat|session-ttl|4043|LEASE_TTL', 0]
-- [1.36/deputy, '^ +- --failover-time=3s$|value: "5m"$', 4]
+- [1.36/deputy, '^ +- --failover-time=3s$', 2]
 - [1.36/deputy, 'name: BELLWETHER_FAILOVER_TIME$', 2]
 - [1.36/deputy, '^ +- --heartbeat-port=\[::\]:4043$|containerPort: 4043$|fieldPath: status.podIP', 3]
 - [1.36/deputy, 'fieldPath: spec.nodeName', 1]
-# The spread of all pods, and the anti-affinity that a deputy adds.
-- [1.36/deputy, 'topologyKey: kubernetes.io/hostname', 2]
 # The chart's own NetworkPolicy allows the heartbeat in both directions, and the other one only in the direction that the values name.
 - [1.36/deputy, ' port: 4043', 3]
 - [1.36/deputy, 'policyTypes: \[Ingress\]$', 1]

@@ -27,6 +27,7 @@ mod watches;
 
 mod slow {
     mod api_server_faults;
+    mod chart_defaults;
     mod chart_deputy;
     mod chart_exec;
     mod chart_monitoring;

@@ -1,4 +1,4 @@
-//! Releases with `timings.failoverTime`, whose lease lasts five minutes. No wait here is that long, so each takeover is the
+//! Releases with `timings.failoverTime` and a lease of five minutes. No wait here is that long, so each takeover is the
 //! deputy's work.
 //!
 //! The faults are in the networks of single pods, because other scenarios use the nodes meanwhile. `make soak` also
@@ -19,12 +19,12 @@ use crate::watching::{LEADER, name_of};
 
 pub const TWO_NODES: [&str; 2] = ["--values", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/deputy-values.yaml")];
 /// Longer than the manual's 3 s, because a busy machine can stall a pod for that long.
-const WITH_DEPUTY: [&str; 2] = ["--set", "timings.failoverTime=8s"];
+const WITH_DEPUTY: [&str; 2] = ["--set", "timings.failoverTime=8s,timings.leaseTtl=5m"];
 /// Longer than the default lease.
 const SHORT_OUTAGE: Duration = Duration::from_secs(17);
 const WORKLOAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/plain-deployment.yaml");
 const INJECTION: &str = "workload.kind=None,injection.enabled=true,lock.kind=lease,election.name=web,\
-                         rbac.serviceAccounts={web},admissionPolicy.allAccounts=true";
+                         rbac.serviceAccounts={web}";
 /// A pod uses port 443 only for the Service `kubernetes`.
 const WITHOUT_API_SERVER: &str =
     "table inet cut { chain out { type filter hook output priority 0; tcp dport 443 drop; }; }";

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use anyhow::{Context as _, Result, ensure};
-use support::kubernetes::helm::chart;
+use support::kubernetes::helm::{TRIAL_ETCD, chart};
 use tempfile::TempDir;
 
 use crate::manual::{migration, uninstall};
@@ -98,7 +98,8 @@ mod soak {
         ensure!(elections.contains("demo-bellwether/locks"), "{elections}");
 
         let chart = chart();
-        let trial = ["install", "store", chart.to_str().context("the path is text")?, "--set=replicas=0", "--wait"];
+        let trial =
+            ["install", "store", chart.to_str().context("the path is text")?, TRIAL_ETCD, "--set=replicas=0", "--wait"];
         scenario.helm(&trial)?;
         let endpoint = format!("http://store-bellwether-etcd-trial.{}.svc:2379", scenario.namespace);
         deploy(

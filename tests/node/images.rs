@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 use support::Moment;
-use support::kubernetes::helm::chart;
+use support::kubernetes::helm::{TRIAL_ETCD, chart};
 use tempfile::NamedTempFile;
 
 use crate::scenario::{POLL_INTERVAL, Scenario};
@@ -42,7 +42,8 @@ fn sidecar_and_trial_etcd_run_as_whatever_user_the_platform_chooses() -> Result<
     let watching = scenario.watch(POLL_INTERVAL)?;
     let chart = chart();
     let chart = chart.to_str().context("the path is text")?;
-    let rendered = scenario.helm(&["template", "demo", chart, "--api-versions", "security.openshift.io/v1"])?;
+    let rendered =
+        scenario.helm(&["template", "demo", chart, TRIAL_ETCD, "--api-versions", "security.openshift.io/v1"])?;
     let rendered = rendered.stdout;
     // OpenShift's constraint `restricted-v2` gives a user id of the namespace to each container that names no user.
     ensure!(!rendered.contains("runAsUser"), "{rendered}");

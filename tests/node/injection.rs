@@ -14,7 +14,7 @@ const WORKLOAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/plain-de
 /// With this name, the variables of the leader's Service look like settings of the sidecar.
 const RELEASE: &str = "bellwether";
 const VALUES: &str = "workload.kind=None,injection.enabled=true,lock.kind=lease,rbac.locks=true,election.name=web,\
-                      rbac.serviceAccounts={web},admissionPolicy.allAccounts=true,service.leader.ports[0].port=8080";
+                      rbac.serviceAccounts={web},service.leader.ports[0].port=8080";
 
 #[test]
 fn a_plain_deployment_gets_a_leader_its_label_and_its_service_from_one_install_and_one_label() -> Result<()> {

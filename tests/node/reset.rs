@@ -7,7 +7,7 @@ use crate::scenario::Scenario;
 #[test]
 fn after_the_trial_etcd_has_lost_its_data_the_commands_of_an_event_bring_a_leader_back() -> Result<()> {
     let scenario = Scenario::begin("the trial etcd loses its data")?;
-    scenario.install(&["--set=replicas=2,etcd.trial.persistence.enabled=false"])?;
+    scenario.install(&["--set=replicas=2"])?;
     scenario.wait_for_leader(|_| true)?;
     scenario.delete_pods(&["demo-bellwether-etcd-trial-0"])?;
     let note = scenario.wait_for_event("has lost its data")?;

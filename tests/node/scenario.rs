@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 use support::audit::ObservedTerm;
 use support::cluster::Cluster;
-use support::kubernetes::helm::{Helm, HelmOutput, chart};
+use support::kubernetes::helm::{Helm, HelmOutput, TRIAL_ETCD, chart};
 use support::kubernetes::{ApiClient, ApiServer, PodSecurity, kubernetes_binary};
 use support::{Audit, PollerOptions, Wait};
 use tempfile::NamedTempFile;
@@ -46,7 +46,7 @@ pub struct Scenario {
     pub title: &'static str,
     pub namespace: String,
     release: &'static str,
-    /// The values for the lock: none for a key in the chart's trial etcd.
+    /// The values for the store, unless a test's own values name another.
     lock: &'static [&'static str],
     server: ApiServer,
     helm: Helm,
@@ -58,7 +58,7 @@ impl Scenario {
         let server = Cluster::shared()?;
         let namespace = server.admin().create_namespace("scenario", PodSecurity::Privileged)?;
         let helm = Helm::new(4, &server)?;
-        Ok(Self { title, namespace, release: "demo", lock: &[], server, helm })
+        Ok(Self { title, namespace, release: "demo", lock: &[TRIAL_ETCD], server, helm })
     }
 
     /// Like [`begin`](Self::begin), with these names. No other scenario may use the namespace.
@@ -66,7 +66,7 @@ impl Scenario {
         let server = Cluster::shared()?;
         server.admin().post("/api/v1/namespaces", &json!({"metadata": {"name": namespace}}))?.ok()?;
         let helm = Helm::new(4, &server)?;
-        Ok(Self { title, namespace: namespace.to_owned(), release, lock: &[], server, helm })
+        Ok(Self { title, namespace: namespace.to_owned(), release, lock: &[TRIAL_ETCD], server, helm })
     }
 
     /// Lets the release elect its leader with a Lease object.

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
+use support::kubernetes::helm::TRIAL_ETCD;
 use support::process::write_program;
 use support::{Process, ports, tools, wait_for};
 use tempfile::TempDir;
@@ -72,7 +73,10 @@ fn the_published_chart_names_an_image_for_both_architectures() -> Result<()> {
         run("helm-4", ["template", "demo", &chart, "--version", VERSION, "--plain-http", "--set", values])
     };
     ensure!(render("lock.kind=lease")?.contains(&format!("image: \"{image}\"")));
-    let notes = run("helm-4", ["install", "demo", &chart, "--version", VERSION, "--plain-http", "--dry-run=client"])?;
+    let notes = run(
+        "helm-4",
+        ["install", "demo", &chart, "--version", VERSION, "--plain-http", "--dry-run=client", TRIAL_ETCD],
+    )?;
     ensure!(notes.contains(&format!("upgrade demo {chart} --version {VERSION} ")), "{notes}");
     for value in ["image.registry", "global.imageRegistry"] {
         let mirrored = render(&format!("lock.kind=lease,{value}=mirror.example.com"))?;

@@ -30,6 +30,13 @@ Policies with their bindings, for limits that RBAC cannot express. Empty if they
 {{- end -}}
 {{- end }}
 
+{{/* The end of a refusal that an application gets if it shares its account with the sidecar. Takes the settings. */}}
+{{- define "bellwether.sharedAccountAdvice" -}}
+{{- if rest .limitedAccounts -}}
+. If the application itself needs this change, set admissionPolicy.allAccounts to false
+{{- end -}}
+{{- end }}
+
 {{/* Applies a policy to everything that it matches. Takes a list of the arguments and the policy's name. */}}
 {{- define "bellwether.policyBinding" -}}
 apiVersion: admissionregistration.k8s.io/v1
@@ -107,6 +114,9 @@ spec:
     # Keys of labels and annotations that other admission rules set. This policy sees their changes as a part of the sidecar's patch.
     - name: allowedKeys
       expression: {{ (index . 0).config.admissionPolicy.allowedKeys | default list | toJson | squote }}
+    # OpenShift writes these annotations during each update of a pod.
+    - name: openShiftKeys
+      expression: "['openshift.io/scc', 'security.openshift.io/validated-scc-subject-type']"
     - name: advice
       expression: "'If another admission rule sets it, add the key to admissionPolicy.allowedKeys'"
     - name: changedLabels
@@ -122,7 +132,8 @@ spec:
         variables.changedLabels.filter(key, !(key in [{{ $role }}, {{ $election }}, {{ $lock }}] || key in variables.allowedKeys))
     - name: refusedAnnotations
       expression: >-
-        variables.changedAnnotations.filter(key, !(key == {{ $term }} || key in variables.costKeys || key in variables.allowedKeys))
+        variables.changedAnnotations.filter(key, !(key == {{ $term }} || key in variables.costKeys || key in variables.allowedKeys
+        || key in variables.openShiftKeys))
     # The second annotation says which deletion cost this sidecar has set.
     - name: costWasAbsentOrOwn
       expression: >-
@@ -143,7 +154,7 @@ spec:
     - expression: >-
         ({{ $election }} in variables.labelsBefore && variables.labelsBefore[{{ $election }}] == '{{ $settings.election }}')
         || (variables.own && !({{ $election }} in variables.labelsBefore))
-      message: this pod does not belong to the election {{ $settings.election }}
+      message: this pod does not belong to the election {{ $settings.election }}{{ include "bellwether.sharedAccountAdvice" $settings }}
     - expression: >-
         {{ $election }} in variables.labelsAfter && variables.labelsAfter[{{ $election }}] == '{{ $settings.election }}'
       message: the label {{ $settings.electionKey }} must be {{ $settings.election }}

@@ -1,18 +1,14 @@
 {{/*
 The settings of the deputy, as YAML for fromYaml. Empty if it is off.
 
-`leaseTtl` is the lease as text: the user's, or else the default. `setsLease` is false if the user's own flag or variable has it.
-`impliesLease` is true if the user has chosen no lease. `port` is the heartbeat's: 0 with election.neverLead, because an observer opens none.
+`leaseTtl` is the lease as text, also if the user's own flag or variable has it. `port` is the heartbeat's: 0 with election.neverLead,
+because an observer opens none.
 */}}
 {{- define "bellwether.deputy" -}}
 {{- if .config.timings.failoverTime -}}
 {{- $own := include "bellwether.extraSettings" .config.sidecar | fromYaml -}}
 {{- $ownLease := get $own "lease-ttl" | regexFind "^([0-9]+(h|ms|m|s))+$" -}}
-{{- /* With five minutes the leader outlasts a restart of the API server. If the deputy is lost too, nobody leads for that long. */ -}}
-{{- /* A restart of PostgreSQL can cost the whole lease, so it gets a shorter one. */ -}}
-leaseTtl: {{ coalesce $ownLease .config.timings.leaseTtl (eq .config.lock.kind "postgres" | ternary "1m" "5m") | quote }}
-setsLease: {{ not (hasKey $own "lease-ttl") }}
-impliesLease: {{ not (or (hasKey $own "lease-ttl") .config.timings.leaseTtl) }}
+leaseTtl: {{ coalesce $ownLease .config.timings.leaseTtl "15s" | quote }}
 port: {{ .config.election.neverLead | ternary 0 ((.config.heartbeat | default dict).port | default 4043) | int }}
 {{- end -}}
 {{- end }}
@@ -146,7 +142,7 @@ the timings in milliseconds, the values' `timings`, and the result of `extraSett
 {{- if lt $time 2000 -}}
   {{- list (printf "timings.failoverTime is %s: use at least 2s" $shown) | toYaml -}}
 {{- else if ge $time $ttl -}}
-  {{- list (printf "timings.failoverTime %s is not shorter than the lease of %s, after which another replica takes over anyway: lower it, or raise timings.leaseTtl" $shown (include "bellwether.span" $ttl)) | toYaml -}}
+  {{- list (printf "timings.failoverTime %s is not shorter than the lease of %s, after which another replica takes over anyway: lower it, or raise the lease, as with timings.leaseTtl=%ds" $shown (include "bellwether.span" $ttl) (div $time 500 | min 3600)) | toYaml -}}
 {{- else if lt $stopMost 0 -}}
   {{- list (printf "timings.safetyMargin %s does not fit into timings.failoverTime %s, because a leader stops that long before its deputy releases the lock: use at most %s, or raise timings.failoverTime" (include "bellwether.span" $margin) $shown (include "bellwether.span" (sub $time 1000))) | toYaml -}}
 {{- else if gt $stop $stopMost -}}
@@ -165,15 +161,9 @@ the timings in milliseconds, the values' `timings`, and the result of `extraSett
 NOTE: one standby, the deputy, watches the leader, so a failover takes about {{ include "bellwether.span" .timings.failoverTime }}.
   If the leader fails without a deputy, or both fail together, no replica leads for the whole lease TTL: {{ .deputy.leaseTtl }}.
   The replicas should run on different nodes, and must reach each other on port {{ int .deputy.port }}: see "A deputy" in docs/kubernetes.md.
-  {{- if eq .lock "postgres" }}
+  {{- if and (eq .lock "postgres") (gt (int64 .timings.leaseTtl) 15000) }}
   If this upgrade has raised the lease TTL, the old TTL still limits how long a database outage the leader survives. That lasts
   for an hour: see "Raise the lease" in docs/postgres.md.
   {{- end }}
-{{- if .deputy.impliesLease }}
-
-WARNING: timings.leaseTtl is empty, so timings.failoverTime has raised the lease TTL from 15s to {{ .deputy.leaseTtl }}.
-  No replica leads for that long after a power loss{{ if eq .lock "lease" }}, or if you uninstall the running release and install it again{{ end }}.
-  Set timings.leaseTtl: {{ lt (int64 .timings.failoverTime) 15000 | ternary "15s" "a little more than the failover time" }} is recommended, and {{ .deputy.leaseTtl }} lets the leader outlast a longer outage of the store.
-{{- end }}
 {{- end }}
 {{- end }}

@@ -76,7 +76,7 @@ spec:
     - expression: "'authentication.kubernetes.io/pod-uid' in variables.extra"
       message: this token is not bound to a pod, so it may not write a Lease
     - expression: variables.isDeletion || variables.isClaimOrSession || variables.isJob || variables.name == variables.lease
-      message: no Lease may be written except {{ $settings.lease }} and those of its jobs, named locks and shards
+      message: no Lease may be written except {{ $settings.lease }} and those of its jobs, named locks and shards{{ include "bellwether.sharedAccountAdvice" $settings }}
     - expression: "!variables.isDeletion || variables.isClaimOrSession"
       message: no Lease may be deleted except those of the election's named locks and shards
     # Sidecars find the Leases of their election by these labels.

@@ -46,7 +46,7 @@ missing ones. So on OpenShift the charts' own id is omitted. An id that a user c
 charts').
 */}}
 {{- define "bellwether.securityContext" -}}
-{{- $context := deepCopy (.context | default dict) -}}
+{{- $context := include "bellwether.withoutOwnProfile" (list .root .context) | fromYaml -}}
 {{- if .root.Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
   {{- range $field := list "runAsUser" "runAsGroup" "fsGroup" -}}
     {{- if eq (get $context $field | int64) (int64 $.id) -}}
@@ -58,13 +58,25 @@ charts').
 {{- end }}
 
 {{/*
+A security context without the charts' seccomp profile, on OpenShift. Its constraint `anyuid` refuses a pod with any profile, and
+`restricted-v2` fills in this one. Takes a list of the root and the context.
+*/}}
+{{- define "bellwether.withoutOwnProfile" -}}
+{{- $context := last . | default dict -}}
+{{- if and ((first .).Capabilities.APIVersions.Has "security.openshift.io/v1") (eq (toString ($context.seccompProfile).type) "RuntimeDefault") -}}
+  {{- $context = omit $context "seccompProfile" -}}
+{{- end -}}
+{{- toYaml $context -}}
+{{- end }}
+
+{{/*
 The sidecar's security context. If the pod runs as root, the sidecar keeps its own id, also on OpenShift: without one it would run
 as root, too.
 */}}
 {{- define "bellwether.sidecarSecurityContext" -}}
 {{- $context := .config.sidecar.securityContext -}}
 {{- if .runAsRoot -}}
-  {{- toYaml $context -}}
+  {{- include "bellwether.withoutOwnProfile" (list .root $context) -}}
 {{- else -}}
   {{- include "bellwether.securityContext" (dict "root" .root "context" $context "id" 65532) -}}
 {{- end -}}

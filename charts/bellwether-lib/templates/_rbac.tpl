@@ -1,6 +1,6 @@
 {{/* All objects of this library except the pod, as one stream of documents. */}}
 {{- define "bellwether.objects" -}}
-{{- range $template := list "serviceAccount" "role" "roleBinding" "admissionPolicy" "flowSchema" "leaderService" "heartbeatPolicy" "podMonitor" "prometheusRule" "dashboard" -}}
+{{- range $template := list "serviceAccount" "role" "roleBinding" "admissionPolicy" "flowSchema" "leaderService" "podDisruptionBudget" "heartbeatPolicy" "podMonitor" "prometheusRule" "dashboard" -}}
 {{- with include (printf "bellwether.%s" $template) $ }}
 ---
 {{ . }}

@@ -2,6 +2,58 @@
 {{- .config.service.leader.name | default (printf "%s-leader" (include "bellwether.name" . | trunc 56 | trimSuffix "-")) -}}
 {{- end }}
 
+{{/*
+The TCP ports of the containers, as a Service has them. Containers may repeat a name or a number, but a Service may not. A name as the
+target means the first port with that name. Takes the containers.
+*/}}
+{{- define "bellwether.servicePorts" -}}
+{{- $ports := list -}}
+{{- $names := list -}}
+{{- $numbers := list -}}
+{{- range . -}}
+  {{- range .ports -}}
+    {{- if eq (.protocol | default "TCP") "TCP" -}}
+      {{- $number := int .containerPort -}}
+      {{- $port := dict "name" .name "port" $number "targetPort" .name "protocol" "TCP" -}}
+      {{- if or (not .name) (has .name $names) -}}
+        {{- $_ := set (set $port "name" (printf "%s-%d" (.name | default "port") $number)) "targetPort" $number -}}
+      {{- end -}}
+      {{- if not (has $number $numbers) }}{{ $ports = append $ports $port }}{{ end -}}
+      {{- $names = append $names $port.name -}}
+      {{- $numbers = append $numbers $number -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml $ports -}}
+{{- end }}
+
+{{/*
+Completes the ports of the leader's Service in place, from the pod's containers. The leader port needs the number of a named target port.
+It passes connections to one port, so `leaderPort.forward` chooses among several. Takes a list of the values and the containers.
+*/}}
+{{- define "bellwether.completeServicePorts" -}}
+{{- $service := (first .).service.leader -}}
+{{- $leaderPort := (first .).leaderPort -}}
+{{- $declared := include "bellwether.servicePorts" (last .) | fromYamlArray -}}
+{{- if not $service.ports -}}
+  {{- $_ := set $service "ports" $declared -}}
+  {{- range $declared -}}
+    {{- if and $leaderPort.enabled $leaderPort.service (eq (int .port) (int $leaderPort.forward)) -}}
+      {{- $_ := set $service "ports" (list .) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- range $port := $leaderPort.enabled | ternary $service.ports list -}}
+  {{- range last $ -}}
+    {{- range .ports -}}
+      {{- if and .name (eq .name (toString $port.targetPort)) -}}
+        {{- $_ := set $port "targetPort" (int .containerPort) -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
 {{- define "bellwether.hasLeaderService" -}}
 {{- $routes := (include "bellwether.leaderPort" . | fromYaml).routes -}}
 {{- if and (or .config.label.enabled $routes) .config.service.leader.enabled .config.service.leader.ports }}true{{ end -}}

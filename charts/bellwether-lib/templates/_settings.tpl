@@ -14,7 +14,7 @@ several values, or a value with the cluster.
 {{- define "bellwether.faults" -}}
 {{- $both := list . (include "bellwether.uncheckedSettings" . | fromYaml) -}}
 {{- $faults := list -}}
-{{- $kinds := list "version" "image" "lock" "postgres" "election" "timing" "sidecar" "service" "leaderPort" "deputy" "exec" -}}
+{{- $kinds := list "version" "image" "lock" "postgres" "election" "timing" "sidecar" "service" "leaderPort" "deputy" "exec" "budget" -}}
 {{- if (last $both).usesEtcd -}}
   {{- $kinds = append $kinds "etcd" -}}
 {{- end -}}
@@ -58,7 +58,7 @@ several values, or a value with the cluster.
 -}}
 {{- $others := $config.rbac.serviceAccounts | default list -}}
 {{- $_ := set $settings "accounts" (prepend $others $settings.serviceAccount | uniq) -}}
-{{- $_ := set $settings "limitedAccounts" (empty $config.admissionPolicy.allAccounts | ternary (list $settings.serviceAccount) $settings.accounts) -}}
+{{- $_ := set $settings "limitedAccounts" (eq (toString $config.admissionPolicy.allAccounts) "false" | ternary (list $settings.serviceAccount) $settings.accounts) -}}
 {{- $drainSeconds := div (add (int64 $settings.timings.drainTimeout) 999) 1000 -}}
 {{- /* A stopping sidecar keeps its leader port open for 3 s, because Services still send to it. Open connections then get 2 s. */ -}}
 {{- $_ := set $settings "releaseSeconds" (add $drainSeconds 5 (empty $settings.leaderPort | ternary 0 5)) -}}
@@ -114,30 +114,63 @@ completes the values once for each dict.
       {{- fail (printf "bellwether-lib: \"config\" has no %q. Pass all values of the dependency (.Values.bellwether), which include the defaults" $key) -}}
     {{- end -}}
   {{- end -}}
-  {{- include "bellwether.completeValues" (list .config "bellwether.valueRules") -}}
+  {{- include "bellwether.completeValues" (list .config "bellwether.valueRules" .root) -}}
   {{- $_ := set . "isComplete" true -}}
 {{- end -}}
 {{- end }}
 
 {{/*
-Changes the values in place, so that no other template meets a missing key or null, and refuses a text that has the wrong form. Helm
-deletes a default whose value the user sets to null, and `helm upgrade --reuse-values` lacks the defaults that a new version has added.
-Takes a list of the values, and the name of the template with their rules, which scripts/chart_values.py explains.
+Changes the values in place, so that no other template meets a missing key, null or a template, and refuses a text that has the wrong form.
+Helm deletes a default whose value the user sets to null, and `helm upgrade --reuse-values` lacks the defaults that a new version has added.
+Takes a list of the values, the name of the template with their rules, which scripts/chart_values.py explains, and the root.
 */}}
 {{- define "bellwether.completeValues" -}}
-{{- $group := dict "values" (first .) "rules" (include (last .) . | fromJson) "path" "" "forms" (include "bellwether.forms" . | fromYaml) -}}
+{{- $group := dict "values" (first .) "rules" (include (index . 1) . | fromJson) "path" "" "forms" (include "bellwether.forms" . | fromYaml) "root" (last .) -}}
+{{- range $key := list "imageRegistry" "imagePullSecrets" -}}
+  {{- include "bellwether.fillIn" (list $group.root ($group.values.global | default dict) $key true) -}}
+{{- end -}}
 {{- include "bellwether.failOn" (include "bellwether.completeGroup" $group | fromYamlArray) -}}
+{{- end }}
+
+{{/*
+Renders the templates in one value of a map, in place. Other texts than addresses and the names of Secrets stay as they are, because
+they may be templates for another program. Takes a list of the root, the map, the key, and whether the whole value is such a name.
+*/}}
+{{- define "bellwether.fillIn" -}}
+{{- $root := first . -}}
+{{- $key := index . 2 -}}
+{{- $value := index (index . 1) $key -}}
+{{- $isName := or (last .) (has $key (list "secret" "secretRef" "secretKeyRef")) -}}
+{{- if not (contains "{{" (toString $value)) -}}
+{{- else if kindIs "map" $value -}}
+  {{- range $field, $_ := $value -}}
+    {{- include "bellwether.fillIn" (list $root $value $field $isName) -}}
+  {{- end -}}
+{{- else if kindIs "slice" $value -}}
+  {{- $items := list -}}
+  {{- range $value -}}
+    {{- $holder := dict "item" . -}}
+    {{- include "bellwether.fillIn" (list $root $holder "item" $isName) -}}
+    {{- $items = append $items $holder.item -}}
+  {{- end -}}
+  {{- $_ := set (index . 1) $key $items -}}
+{{- else if $isName -}}
+  {{- $_ := set (index . 1) $key (tpl $value $root) -}}
+{{- end -}}
 {{- end }}
 
 {{/* Returns the faults as items of a list. `isUnset` says that the whole group was null, and not single values of it. */}}
 {{- define "bellwether.completeGroup" -}}
 {{- $values := .values -}}
 {{- range $key, $rule := .rules -}}
+  {{- if not $rule.group -}}
+    {{- include "bellwether.fillIn" (list $.root $values $key $rule.isTemplate) -}}
+  {{- end -}}
   {{- $value := index $values $key -}}
   {{- $isUnset := kindIs "invalid" $value -}}
   {{- if $rule.group -}}
     {{- $_ := set $values $key ($value | default dict) -}}
-    {{- include "bellwether.completeGroup" (dict "values" (get $values $key) "rules" $rule.group "path" (print $.path $key ".") "forms" $.forms "isUnset" $isUnset) -}}
+    {{- include "bellwether.completeGroup" (dict "values" (get $values $key) "rules" $rule.group "path" (print $.path $key ".") "forms" $.forms "root" $.root "isUnset" $isUnset) -}}
   {{- else if $isUnset -}}
     {{- $differs := and (hasKey $rule "ifNull") (not $.isUnset) (or (not $rule.beside) (get $values $rule.beside)) -}}
     {{- $_ := set $values $key (empty $differs | ternary $rule.default $rule.ifNull) -}}
@@ -211,7 +244,7 @@ Takes a list of the values, and the name of the template with their rules, which
   {{- $faults = append $faults "rbac.serviceAccounts has \"default\", so all pods that name no account would get the rights: give the workload a service account of its own, and name that" -}}
 {{- end -}}
 {{- if and $config.admissionPolicy.allAccounts (not $config.admissionPolicy.enabled) -}}
-  {{- $faults = append $faults "admissionPolicy.allAccounts is true, but admissionPolicy.enabled is false, so no account is limited: set both to true, or both to false" -}}
+  {{- $faults = append $faults "admissionPolicy.allAccounts is true, but admissionPolicy.enabled is false, so no account is limited: remove admissionPolicy.allAccounts, or set admissionPolicy.enabled to true" -}}
 {{- end -}}
 {{- if $settings.hasToken -}}
   {{- if and (not $config.serviceAccount.create) (empty $config.serviceAccount.name) -}}
@@ -232,7 +265,13 @@ Takes a list of the values, and the name of the template with their rules, which
 {{- $auth := $etcd.auth -}}
 {{- $faults := list -}}
 {{- if empty $etcd.endpoints -}}
-  {{- $faults = append $faults "etcd.endpoints is empty: set it to the URLs of etcd's members, as in [http://etcd.etcd:2379], or set lock.kind to lease, which needs no etcd" -}}
+  {{- $choices := list
+    "etcd.endpoints={http://etcd.etcd:2379}, with the URLs of your etcd's members"
+    "lock.kind=lease, for a Kubernetes Lease, which needs no other server"
+    "lock.kind=postgres,postgres.url=postgres://bellwether@db.shop:5432/shop, with the URL of your PostgreSQL"
+  -}}
+  {{- $choices = concat $choices ((first .).otherStores | default list) -}}
+  {{- $faults = append $faults (printf "etcd.endpoints is empty, so the leader lock has no store. Set one of these:\n      %s" (join "\n      " $choices)) -}}
 {{- end -}}
 {{- range $etcd.endpoints -}}
   {{- if contains "@" . -}}

@@ -107,7 +107,7 @@ volumeMounts:
 
 {{/*
 The arguments for priorities, the deputy and the leader port, as a list. They are arguments because an older sidecar refuses an unknown
-argument, but ignores an unknown variable. It would run with the long lease and no deputy. Takes a list of the arguments and the settings.
+argument, but ignores an unknown variable. It would run without a deputy. Takes a list of the arguments and the settings.
 */}}
 {{- define "bellwether.optionalArguments" -}}
 {{- $config := (index . 0).config -}}
@@ -200,7 +200,7 @@ A native sidecar that knows its container's name takes SIGTERM as proof that the
 once. Kubernetes 1.28 sends SIGTERM to both together.
 */ -}}
 {{- $endsEarly := and $settings.native (semverCompare "<1.29-0" (index . 0).root.Capabilities.KubeVersion.Version) -}}
-{{- /* The failover time and the lease of sessions are arguments too. The variables keep `bellwether lock` from using the long lease. */ -}}
+{{- /* The failover time and the lease of sessions are arguments too. The variables keep `bellwether lock` from using a long lease. */ -}}
 {{- include "bellwether.downwardEnv" . }}
 # Empty in a copy from `kubectl debug --copy-to`, which has no labels. The sidecar then only observes.
 - name: BELLWETHER_POD_ELECTION
@@ -211,7 +211,7 @@ once. Kubernetes 1.28 sends SIGTERM to both together.
 {{ include "bellwether.etcdEnv" . }}
 {{- range $variable, $value := dict
   "KEEPALIVE_INTERVAL" $config.timings.keepaliveInterval
-  "LEASE_TTL" ($config.timings.leaseTtl | default (and $settings.deputy.setsLease $settings.deputy.leaseTtl))
+  "LEASE_TTL" $config.timings.leaseTtl
   "FAILOVER_TIME" $config.timings.failoverTime
   "SESSION_TTL" $config.timings.sessionTtl
   "ATTEMPT_TIMEOUT" $config.timings.attemptTimeout

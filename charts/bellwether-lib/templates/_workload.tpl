@@ -1,6 +1,6 @@
 {{/*
-A chart's own workload with the sidecar added, followed by the library's objects. The key `workload` has the workload's manifest as text.
-If the chart has turned its workload off, so that the text is empty, the result is empty too.
+A chart's own workload with the sidecar added, followed by the library's objects and its test. The key `workload` has the workload's manifest
+as text. If the chart has turned its workload off, so that the text is empty, the result is empty too.
 */}}
 {{- define "bellwether.workload" -}}
 {{- with $workload := include "bellwether.parsedWorkload" . | fromYaml -}}
@@ -25,9 +25,14 @@ If the chart has turned its workload off, so that the text is empty, the result 
 {{- with include "bellwether.withEvictableBinary" (list $arguments ($pod.metadata.annotations | default dict)) | fromYaml -}}
   {{- $_ := set $pod.metadata "annotations" . -}}
 {{- end -}}
+{{- $test := include "bellwether.test" (set (omit $arguments "pod") "pod" $pod) -}}
 {{- $_ := set $pod "spec" (include "bellwether.extendedPodSpec" (list $arguments $pod.spec) | fromYaml) }}
 {{ toYaml $workload }}
 {{- include "bellwether.objects" $arguments }}
+{{- with $test }}
+---
+{{ . }}
+{{- end }}
 {{ end -}}
 {{- end }}
 
@@ -90,11 +95,14 @@ cloud identity may depend. Takes a list of the caller's arguments and the worklo
   {{- end -}}
   {{- $_ := set (set $account "name" $own) "create" false -}}
 {{- end -}}
+{{- include "bellwether.completeServicePorts" (list $arguments.config $pod.containers) -}}
 {{- /* A pod without a grace period has 30 s. */ -}}
 {{- merge $arguments (dict
   "name" (toString $workload.metadata.name)
   "workloadName" (toString $workload.metadata.name)
   "withoutPods" (eq (toString $workload.spec.replicas) "0")
+  "replicas" $workload.spec.replicas
+  "selector" $workload.spec.selector
   "podContainers" $pod.containers
   "podGraceSeconds" ($pod.terminationGracePeriodSeconds | default 30)
   "hostNetwork" (not (empty $pod.hostNetwork))
@@ -153,17 +161,13 @@ cloud identity may depend. Takes a list of the caller's arguments and the worklo
 {{- $spec := omit (last .) "serviceAccount" -}}
 {{- $settings := include "bellwether.settings" $arguments | fromYaml -}}
 {{- $_ := set $spec "containers" (include "bellwether.wrappedContainers" (list $arguments $spec.containers) | fromYamlArray) -}}
-{{- $lists := dict "initContainers" "initContainers" "containers" "containers" "volumes" "volumes" "imagePullSecrets" "pullSecrets" "topologySpreadConstraints" "nodeSpread" -}}
-{{- range $spec.topologySpreadConstraints -}}
-  {{- if eq (toString .topologyKey) "kubernetes.io/hostname" -}}
-    {{- $_ := unset $lists "topologySpreadConstraints" -}}
-  {{- end -}}
-{{- end -}}
+{{- $lists := dict "initContainers" "initContainers" "containers" "containers" "volumes" "volumes" "imagePullSecrets" "pullSecrets" -}}
 {{- range $field, $template := $lists -}}
   {{- with include (printf "bellwether.%s" $template) $arguments | fromYamlArray -}}
     {{- $_ := set $spec $field (concat (get $spec $field | default list) . | uniq) -}}
   {{- end -}}
 {{- end -}}
+{{- $_ := set $spec "affinity" (include "bellwether.affinity" (set (omit $arguments "affinity") "affinity" $spec.affinity) | fromYaml) -}}
 {{- $_ := set $spec "serviceAccountName" $settings.serviceAccount -}}
 {{- /* The account's token has the sidecar's permissions, so the application gets it only if the pod asks for it. */ -}}
 {{- if and $settings.hasToken (not $spec.automountServiceAccountToken) -}}
@@ -171,23 +175,4 @@ cloud identity may depend. Takes a list of the caller's arguments and the worklo
 {{- end -}}
 {{- $_ := set $spec "terminationGracePeriodSeconds" (max $settings.graceSeconds $arguments.podGraceSeconds) -}}
 {{- toYaml $spec -}}
-{{- end }}
-
-{{/*
-An item of `topologySpreadConstraints` that keeps the leader and its deputy on different nodes. Empty without a deputy. It counts only the
-pods of one revision, because the old pods of a rollout would otherwise push all new ones to the same node.
-*/}}
-{{- define "bellwether.nodeSpread" -}}
-{{- $settings := include "bellwether.settings" . | fromYaml -}}
-{{- if $settings.deputy.port -}}
-- maxSkew: 1
-  topologyKey: kubernetes.io/hostname
-  whenUnsatisfiable: ScheduleAnyway
-  labelSelector:
-    matchLabels:
-      {{ quote $settings.electionKey }}: {{ quote $settings.election }}
-  {{- if semverCompare ">=1.27-0" .root.Capabilities.KubeVersion.Version }}
-  matchLabelKeys: [pod-template-hash, rollouts-pod-template-hash]
-  {{- end }}
-{{- end -}}
 {{- end }}

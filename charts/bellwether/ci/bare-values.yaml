@@ -1,2 +1,4 @@
-# As with `helm install demo charts/bellwether`: the poller and a trial etcd.
-{}
+# As in the tutorial: the poller and a trial etcd.
+etcd:
+  trial:
+    enabled: true

@@ -14,3 +14,6 @@ podSecurityContext:
 workload:
   strategy:
     type: Recreate
+etcd:
+  trial:
+    enabled: true

@@ -3,3 +3,4 @@ lock:
   kind: lease
 timings:
   failoverTime: 30s
+  leaseTtl: 5m

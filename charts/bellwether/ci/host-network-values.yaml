@@ -24,3 +24,6 @@ podSecurityContext:
   runAsUser: 1000
   seccompProfile:
     type: RuntimeDefault
+etcd:
+  trial:
+    enabled: true

@@ -7,11 +7,12 @@ election:
   name: web
 rbac:
   serviceAccounts: [web, worker]
-admissionPolicy:
-  allAccounts: true
 terminationGracePeriodSeconds: 40
 metrics:
   scrapeAnnotations: true
 global:
   imageRegistry: mirror.example.com
   imagePullSecrets: [mirror]
+etcd:
+  trial:
+    enabled: true

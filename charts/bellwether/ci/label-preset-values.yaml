@@ -11,6 +11,7 @@ admissionPolicy:
   enabled: false
 etcd:
   trial:
+    enabled: true
     persistence:
       enabled: true
       storageClassName: fast

@@ -71,7 +71,6 @@ Ends the rendering if values contradict each other. Includes the library's check
 
 {{- define "bellwether.app.workloadFaults" -}}
 {{- $workload := .Values.workload -}}
-{{- $budget := .Values.podDisruptionBudget -}}
 {{- $faults := list -}}
 {{- if eq $workload.kind "Deployment" -}}
   {{- if $workload.volumeClaimTemplates -}}
@@ -85,20 +84,6 @@ Ends the rendering if values contradict each other. Includes the library's check
   {{- end -}}
 {{- else if eq ($workload.strategy.type | default "") "Recreate" -}}
   {{- $faults = append $faults "workload.strategy.type is Recreate, which only a Deployment supports: use RollingUpdate or OnDelete" -}}
-{{- end -}}
-{{- /* If both are set, minAvailable counts, as in the budget itself. Kubernetes rounds a percentage up: 75% of 3 is 3. */ -}}
-{{- $replicas := int .Values.replicas -}}
-{{- $least := toString $budget.minAvailable -}}
-{{- if and $budget.enabled $least -}}
-  {{- $needed := int (trimSuffix "%" $least) -}}
-  {{- if hasSuffix "%" $least -}}
-    {{- $needed = div (add (mul $needed $replicas) 99) 100 | int -}}
-  {{- end -}}
-  {{- if and $replicas (ge $needed $replicas) -}}
-    {{- $faults = append $faults (printf "podDisruptionBudget.minAvailable is %s of %d replicas, so no node could be drained: use a lower number, or set podDisruptionBudget.enabled to false" $least $replicas) -}}
-  {{- end -}}
-{{- else if and $budget.enabled (has (toString $budget.maxUnavailable) (list "0" "0%")) -}}
-  {{- $faults = append $faults "podDisruptionBudget.maxUnavailable is 0, so no node could be drained: use 1, or set podDisruptionBudget.enabled to false" -}}
 {{- end -}}
 {{- $lock := include "bellwether.lockKind" (dict "config" .Values) -}}
 {{- if and .Values.networkPolicy.etcdTo (not (include "bellwether.usesEtcd" (dict "config" .Values))) -}}

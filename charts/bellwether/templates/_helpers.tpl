@@ -1,6 +1,6 @@
 {{/* Each file begins with this template, directly or through `arguments`, because Helm chooses the order of the files. Takes the root. */}}
 {{- define "bellwether.app.completeValues" -}}
-{{- include "bellwether.completeValues" (list .Values "bellwether.app.valueRules") -}}
+{{- include "bellwether.completeValues" (list .Values "bellwether.app.valueRules" .) -}}
 {{- end }}
 
 {{- define "bellwether.app.fullname" -}}
@@ -88,8 +88,7 @@ app.kubernetes.io/component: {{ index . 1 }}
 {{/*
 The arguments for the library's templates. The caller adds the root:
   {{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ }}
-They have the values, with the trial member's endpoint and the ports of the leader's Service filled in. For the leader port, a named
-target port is replaced by its number, because the library does not know the containers.
+They have the values, with the trial member's endpoint and the ports of the leader's Service filled in.
 */}}
 {{- define "bellwether.app.arguments" -}}
 {{- include "bellwether.app.completeValues" . -}}
@@ -99,19 +98,10 @@ target port is replaced by its number, because the library does not know the con
   {{- $_ := set $config.etcd "endpoints" (list $endpoint) -}}
 {{- end -}}
 {{- $hasWorkload := ne .Values.workload.kind "None" -}}
-{{- if and $hasWorkload (empty $config.service.leader.ports) -}}
-  {{- $_ := set $config.service.leader "ports" (include "bellwether.app.servicePorts" . | fromYamlArray) -}}
-{{- end -}}
-{{- if and $hasWorkload $config.leaderPort.enabled -}}
-  {{- range $port := $config.service.leader.ports -}}
-    {{- range $.Values.containers -}}
-      {{- range .ports -}}
-        {{- if and .name (eq .name (toString $port.targetPort)) -}}
-          {{- $_ := set $port "targetPort" (int .containerPort) -}}
-        {{- end -}}
-      {{- end -}}
-    {{- end -}}
-  {{- end -}}
+{{- if $hasWorkload -}}
+  {{- include "bellwether.completeServicePorts" (list $config .Values.containers) -}}
+{{- else -}}
+  {{- $_ := set $config.podDisruptionBudget "enabled" false -}}
 {{- end -}}
 {{- $arguments := dict
   "config" $config
@@ -119,8 +109,10 @@ target port is replaced by its number, because the library does not know the con
   "name" (include "bellwether.app.fullname" .)
   "labels" (include "bellwether.app.labels" . | fromYaml)
   "podContainers" ($hasWorkload | ternary .Values.containers list)
+  "replicas" .Values.replicas
   "hostNetwork" .Values.hostNetwork
   "runAsRoot" (eq (toString .Values.podSecurityContext.runAsUser) "0")
+  "otherStores" (include "bellwether.app.trialChoices" . | fromYamlArray)
 -}}
 {{- /* The check is here because every template that a contradiction could break uses these arguments. */ -}}
 {{- include "bellwether.app.check" (list . (merge (dict "root" .) $arguments)) -}}
@@ -134,12 +126,25 @@ target port is replaced by its number, because the library does not know the con
 {{- and (empty .Values.etcd.endpoints) .Values.etcd.trial.enabled (eq (include "bellwether.usesEtcd" (dict "config" .Values)) "true") -}}
 {{- end }}
 
+{{/* Not empty if the trial etcd has a volume claim. */}}
+{{- define "bellwether.app.trialHasVolume" -}}
+{{- if ne (toString .Values.etcd.trial.persistence.enabled) "false" }}true{{ end -}}
+{{- end }}
+
 {{/*
-Whether there is a pod for `helm test`. Without etcd it needs a native sidecar: a classic one never ends, so the test would never
-end either.
+The end of the refusal of values without a store, as a list of lines. A StatefulSet's volume claims cannot change, and a trial etcd that
+was installed without a choice has one only if the values ask for it.
 */}}
-{{- define "bellwether.app.hasTest" -}}
-{{- or (eq (include "bellwether.usesEtcd" (dict "config" .Values)) "true") (semverCompare ">=1.29-0" .Capabilities.KubeVersion.Version) -}}
+{{- define "bellwether.app.trialChoices" -}}
+{{- $prefix := include "bellwether.app.valuePrefix" . -}}
+{{- $volume := .Values.etcd.trial.persistence.enabled | default false -}}
+- etcd.trial.enabled=true, for a single etcd member that is only for trying Bellwether out
+- If this release already runs a trial etcd, keep it and its lock with --set {{ $prefix }}etcd.trial.enabled=true,{{ $prefix }}etcd.trial.persistence.enabled={{ $volume }}
+{{- end }}
+
+{{/* What comes before this chart's values in `--set`: empty, or in an umbrella chart the subchart's name and a dot. */}}
+{{- define "bellwether.app.valuePrefix" -}}
+{{- range regexFindAll "/charts/[^/]+" .Template.BasePath -1 }}{{ base . }}.{{ end -}}
 {{- end }}
 
 {{- define "bellwether.app.trialName" -}}
@@ -150,42 +155,17 @@ end either.
 {{- include "bellwether.app.derivedName" (list . "pod-parts" "ConfigMap") -}}
 {{- end }}
 
-{{/*
-The TCP ports of the containers, as a Service has them. Containers may repeat a name or a number, but a Service may not. A name as the
-target means the first port with that name.
-*/}}
-{{- define "bellwether.app.servicePorts" -}}
-{{- $ports := list -}}
-{{- $names := list -}}
-{{- $numbers := list -}}
-{{- range .Values.containers -}}
-  {{- range .ports -}}
-    {{- if eq (.protocol | default "TCP") "TCP" -}}
-      {{- $number := int .containerPort -}}
-      {{- $port := dict "name" .name "port" $number "targetPort" .name "protocol" "TCP" -}}
-      {{- if or (not .name) (has .name $names) -}}
-        {{- $_ := set (set $port "name" (printf "%s-%d" (.name | default "port") $number)) "targetPort" $number -}}
-      {{- end -}}
-      {{- if not (has $number $numbers) }}{{ $ports = append $ports $port }}{{ end -}}
-      {{- $names = append $names $port.name -}}
-      {{- $numbers = append $numbers $number -}}
-    {{- end -}}
-  {{- end -}}
-{{- end -}}
-{{- toYaml $ports -}}
-{{- end }}
-
 {{- define "bellwether.app.restricted" -}}
 {{- .Values.restrictContainers -}}
 {{- end }}
 
 {{/* The pod's security context. It holds for every container that does not override it; the sidecar overrides all of it. */}}
 {{- define "bellwether.app.podSecurityContext" -}}
-{{- if eq (include "bellwether.app.restricted" .) "true" -}}
-  {{- toYaml .Values.podSecurityContext -}}
-{{- else -}}
-  {{- omit .Values.podSecurityContext "runAsNonRoot" | toYaml -}}
+{{- $context := .Values.podSecurityContext -}}
+{{- if ne (include "bellwether.app.restricted" .) "true" -}}
+  {{- $context = omit $context "runAsNonRoot" -}}
 {{- end -}}
+{{- include "bellwether.withoutOwnProfile" (list . $context) -}}
 {{- end }}
 
 {{/*
@@ -226,12 +206,9 @@ user: {{ kindIs "float64" $user | ternary $user "image" }}
 rootRefused: {{ get (hasKey $own "runAsNonRoot" | ternary $own $pod) "runAsNonRoot" | default false }}
 {{- end }}
 
-{{/* A constraint without a labelSelector counts this release's pods; in a Deployment, only those of the same revision. */}}
+{{/* A constraint without a labelSelector counts this release's pods. */}}
 {{- define "bellwether.app.topologySpreadConstraints" -}}
 {{- $own := dict "labelSelector" (dict "matchLabels" (include "bellwether.app.selectorLabels" (list . "replica") | fromYaml)) -}}
-{{- if and (eq .Values.workload.kind "Deployment") (semverCompare ">=1.27-0" .Capabilities.KubeVersion.Version) -}}
-  {{- $_ := set $own "matchLabelKeys" (list "pod-template-hash") -}}
-{{- end -}}
 {{- $constraints := list -}}
 {{- range .Values.topologySpreadConstraints -}}
   {{- if hasKey . "labelSelector" -}}
@@ -244,7 +221,9 @@ rootRefused: {{ get (hasKey $own "runAsNonRoot" | ternary $own $pod) "runAsNonRo
 {{- end }}
 
 {{/*
-Zones are a preference: as a second spread constraint they would keep the scheduler from spreading pods over nodes without a zone.
+What this chart adds to the user's affinity, before the library adds its preference for different nodes.
+
+Zones are a preference: as a spread constraint they would keep the scheduler from spreading pods over nodes without a zone.
 
 On the node's network, two pods of a release cannot share a node, because they use the same ports. This needs its own rule, because
 before Kubernetes 1.34 the scheduler ignores the ports of native sidecars.
@@ -256,10 +235,6 @@ before Kubernetes 1.34 the scheduler ignores the ports of native sidecars.
   {{- $zone := dict "weight" 100 "podAffinityTerm" (dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $own) -}}
   {{- $apart := dict "preferredDuringSchedulingIgnoredDuringExecution" (list $zone) -}}
   {{- $node := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $own -}}
-  {{- /* A node that has both the leader and its deputy costs a whole lease. */ -}}
-  {{- if .Values.timings.failoverTime -}}
-    {{- $_ := set $apart "preferredDuringSchedulingIgnoredDuringExecution" (list $zone (dict "weight" 100 "podAffinityTerm" $node)) -}}
-  {{- end -}}
   {{- if .Values.hostNetwork -}}
     {{- $_ := set $apart "requiredDuringSchedulingIgnoredDuringExecution" (list $node) -}}
   {{- end -}}

@@ -2,6 +2,7 @@
 {{- if eq (include "bellwether.app.onTrial" .) "true" -}}
 {{- $trial := .Values.etcd.trial -}}
 {{- $name := include "bellwether.app.trialName" . -}}
+{{- $hasVolume := not (empty (include "bellwether.app.trialHasVolume" .)) -}}
 {{- $words := "One etcd member, only for trying things out: no replication, no TLS, no password. For any other use set etcd.endpoints." -}}
 {{- $strategy := dict "type" "OnDelete" "rollingUpdate" nil -}}
 {{- $token := printf "--initial-cluster-token=%s.%s.svc-$(%s_SERVICE_HOST)" $name .Release.Namespace (upper $name | replace "-" "_") -}}
@@ -14,8 +15,8 @@
       {{- end -}}
     {{- end -}}
     {{- /* The API server would refuse this, too, but with a less clear message and after half of the upgrade. */ -}}
-    {{- if ne $trial.persistence.enabled (not (empty .spec.volumeClaimTemplates)) -}}
-      {{- fail (printf "\n\netcd.trial.persistence.enabled cannot change to %t while the StatefulSet %s exists, because Kubernetes does not change its volume claims. To keep it, add --set etcd.trial.persistence.enabled=%t. To change it, stop all pods, delete the StatefulSet, and upgrade with a higher election.epoch. \"The trial etcd\" in docs/kubernetes.md has the commands.\n" $trial.persistence.enabled $name (not $trial.persistence.enabled)) -}}
+    {{- if ne $hasVolume (not (empty .spec.volumeClaimTemplates)) -}}
+      {{- fail (printf "\n\netcd.trial.persistence.enabled cannot change to %t while the StatefulSet %s exists, because Kubernetes does not change its volume claims. To keep it, add --set %setcd.trial.persistence.enabled=%t\nTo change it, stop all pods, delete the StatefulSet, and upgrade with a higher election.epoch. \"The trial etcd\" in docs/kubernetes.md has the commands.\n" $hasVolume $name (include "bellwether.app.valuePrefix" $) (not $hasVolume)) -}}
     {{- end -}}
     {{- /*
     A StatefulSet that was created with RollingUpdate keeps it. A server-side apply cannot remove `rollingUpdate`, and no other
@@ -145,18 +146,17 @@ spec:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
-            seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - name: data
               mountPath: /var/lib/etcd
-      {{- if not $trial.persistence.enabled }}
+      {{- if not $hasVolume }}
       {{- /* This volume is the store, so it is right that it keeps the cluster autoscaler from removing the node. */}}
       volumes:
         - name: data
           emptyDir:
             sizeLimit: {{ $trial.persistence.size }}
       {{- end }}
-  {{- if $trial.persistence.enabled }}
+  {{- if $hasVolume }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -169,4 +169,39 @@ spec:
           requests:
             storage: {{ $trial.persistence.size }}
   {{- end }}
+{{- /* Replicas on the node's network connect from the node's address, which no selector matches. */}}
+{{- if not .Values.hostNetwork }}
+---
+# The member has no password, so whoever can connect to it can change the leader.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $name | quote }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "bellwether.app.componentLabels" (list . "etcd-trial") | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "bellwether.app.selectorLabels" (list . "etcd-trial") | nindent 6 }}
+  {{- if .Values.networkPolicy.enabled }}
+  # There is no rule for egress, so all of it is refused: the member has no peers, and connects to nothing.
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - ports:
+        - {protocol: TCP, port: 2379}
+      from:
+        {{- range $component := list "replica" "test" }}
+        - podSelector:
+            matchLabels:
+              {{- include "bellwether.app.selectorLabels" (list $ $component) | nindent 14 }}
+        {{- end }}
+  {{- else }}
+  policyTypes: [Ingress]
+  # All pods of this namespace. The rule names no port, because the proxy of a service mesh may use another one.
+  ingress:
+    - from:
+        - podSelector: {}
+  {{- end }}
+{{- end }}
 {{- end }}

@@ -115,29 +115,4 @@ spec:
     {{- with $policy.extraEgress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-{{- if $onTrial }}
----
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: {{ include "bellwether.app.trialName" . | quote }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "bellwether.app.componentLabels" (list . "etcd-trial") | nindent 4 }}
-spec:
-  podSelector:
-    matchLabels:
-      {{- include "bellwether.app.selectorLabels" (list . "etcd-trial") | nindent 6 }}
-  # There is no rule for egress, so all of it is refused: the member has no peers, and connects to nothing.
-  policyTypes: [Ingress, Egress]
-  ingress:
-    - ports:
-        - {protocol: TCP, port: 2379}
-      from:
-        {{- range $component := list "replica" "test" }}
-        - podSelector:
-            matchLabels:
-              {{- include "bellwether.app.selectorLabels" (list $ $component) | nindent 14 }}
-        {{- end }}
-{{- end }}
 {{- end }}

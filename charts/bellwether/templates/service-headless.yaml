@@ -16,7 +16,7 @@ spec:
   publishNotReadyAddresses: {{ .Values.service.headless.publishNotReadyAddresses }}
   selector:
     {{- include "bellwether.app.selectorLabels" (list . "replica") | nindent 4 }}
-  {{- with include "bellwether.app.servicePorts" . | fromYamlArray }}
+  {{- with include "bellwether.servicePorts" .Values.containers | fromYamlArray }}
   ports:
     {{- toYaml . | nindent 4 }}
   {{- end }}

@@ -79,10 +79,8 @@ spec:
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with include "bellwether.app.affinity" . | fromYaml }}
       affinity:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- include "bellwether.affinity" (set $bellwether "affinity" (include "bellwether.app.affinity" . | fromYaml)) | nindent 8 }}
       {{- with .Values.tolerations }}
       tolerations:
         {{- toYaml . | nindent 8 }}

@@ -1,6 +1,28 @@
 # yamllint disable-file
 # Rendered from charts/bellwether by scripts/render-manifests.sh. Do not edit: change the chart, or that script.
-# One etcd member, only for trying things out.
+# One etcd member, only for trying things out. It needs a default StorageClass.
+---
+# The member has no password, so whoever can connect to it can change the leader.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: "example-etcd-trial"
+  labels:
+    app.kubernetes.io/instance: example
+    app.kubernetes.io/name: bellwether
+    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/component: etcd-trial
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: "bellwether"
+      app.kubernetes.io/instance: "example"
+      app.kubernetes.io/component: etcd-trial
+  policyTypes: [Ingress]
+  # All pods of this namespace. The rule names no port, because the proxy of a service mesh may use another one.
+  ingress:
+    - from:
+        - podSelector: {}
 ---
 apiVersion: v1
 kind: Service
@@ -115,11 +137,14 @@ spec:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
-            seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - name: data
               mountPath: /var/lib/etcd
-      volumes:
-        - name: data
-          emptyDir:
-            sizeLimit: 1Gi
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 1Gi

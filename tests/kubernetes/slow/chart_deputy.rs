@@ -4,15 +4,15 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::kubernetes::manifests;
 
-use super::chart_rendering::{helm, native_sidecar, variable};
+use super::chart_rendering::{helm, native_sidecar};
 
 const ON: &str = "lock.kind=lease,timings.failoverTime=3s";
 
 #[test]
-fn the_lease_is_long_unless_the_user_has_set_one() -> Result<()> {
+fn the_lease_keeps_the_default_of_the_program_unless_the_user_has_set_one() -> Result<()> {
     for (values, expected) in [
-        ("replicas=3", &["5m"][..]),
-        ("lock.kind=postgres,postgres.url=postgres://db/shop", &["1m"]),
+        ("replicas=3", &[][..]),
+        ("lock.kind=postgres,postgres.url=postgres://db/shop", &[]),
         ("timings.leaseTtl=1m", &["1m"]),
         ("sidecar.extraEnv[0].name=BELLWETHER_LEASE_TTL,sidecar.extraEnv[0].value=2m", &["2m"]),
         ("sidecar.extraArgs={--lease-ttl=10m},timings.failoverTime=6m", &[]),
@@ -39,7 +39,6 @@ fn only_a_candidate_opens_the_port_and_older_values_give_the_default() -> Result
         for part in ["\"heartbeat\"", "BELLWETHER_ADVERTISE", "BELLWETHER_MACHINE"] {
             ensure!(sidecar.to_string().contains(part) == expected.is_some(), "{values}: {sidecar}");
         }
-        ensure!(variable(&sidecar, "BELLWETHER_LEASE_TTL") == Some("5m"), "{values}");
     }
     Ok(())
 }
@@ -66,34 +65,20 @@ fn a_network_policy_has_only_the_directions_that_the_values_name() -> Result<()>
 
 #[test]
 fn the_notes_say_what_a_deputy_needs() -> Result<()> {
-    let all = ["run on different nodes", "there is no deputy", "bypass the mesh", "for an hour"];
-    let [spread, alone, mesh, raised] = all;
+    let all = ["run on different nodes", "bypass the mesh", "for an hour"];
+    let [spread, mesh, raised] = all;
     for (values, expected) in [
         ("timings.failoverTime=,replicas=1", &[][..]),
         ("replicas=2", &[spread]),
         ("workload.kind=None", &[spread]),
-        ("replicas=1", &[spread, alone]),
         ("podAnnotations.linkerd\\.io/inject=enabled", &[spread, mesh]),
-        ("lock.kind=postgres,postgres.url=postgres://db/shop", &[spread, raised]),
+        ("lock.kind=postgres,postgres.url=postgres://db/shop", &[spread]),
+        ("lock.kind=postgres,postgres.url=postgres://db/shop,timings.leaseTtl=1m", &[spread, raised]),
     ] {
         let said = helm("install", "demo", "default", &["--dry-run=server", "--set", ON, "--set", values])?;
         let (_, notes) = said.split_once("\nNOTES:").context("there are no notes")?;
         let found: Vec<_> = all.into_iter().filter(|words| notes.contains(words)).collect();
         ensure!(found == expected, "{values}: {notes}");
-    }
-    Ok(())
-}
-
-#[test]
-fn the_notes_warn_of_a_long_lease_only_if_nobody_has_chosen_it() -> Result<()> {
-    for (values, warns) in [
-        ("replicas=3", true),
-        ("timings.leaseTtl=5m", false),
-        ("sidecar.extraArgs={--lease-ttl=5m}", false),
-        ("election.neverLead=true", false),
-    ] {
-        let said = helm("install", "demo", "default", &["--dry-run=server", "--set", ON, "--set", values])?;
-        ensure!(said.contains("WARNING: timings.leaseTtl is empty") == warns, "{values}");
     }
     Ok(())
 }

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use support::kubernetes::{ApiServer, Manifest, PodSecurity, manifests};
 
 use super::library_workload::of_kind;
-use crate::helm::{Helm, chart};
+use crate::helm::{Helm, TRIAL_ETCD, chart};
 
-/// The output of `helm COMMAND RELEASE <the chart> ARGUMENT…`.
+/// The output of `helm COMMAND RELEASE <the chart> ARGUMENT…`, with the trial etcd unless the arguments name a store.
 pub fn helm(command: &str, release: &str, namespace: &str, arguments: &[&str]) -> Result<String> {
     let chart = chart();
-    let start = [command, release, chart.to_str().context("the path is text")?];
+    let start = [command, release, chart.to_str().context("the path is text")?, TRIAL_ETCD];
     Ok(Helm::new(4, ApiServer::shared()?)?.run(namespace, &[&start, arguments].concat())?.stdout)
 }
 
@@ -214,7 +214,8 @@ fn the_notes_warn_of_each_wide_right_that_no_policy_limits() -> Result<()> {
         ("admissionPolicy.enabled=false,label.enabled=false,rbac.locks=true", &[create, change, delete]),
         ("admissionPolicy.enabled=false,rbac.jobs=true", &[patch, create, change]),
         ("admissionPolicy.enabled=false,label.enabled=false,lock.kind=etcd,rbac.locks=true", &[]),
-        ("rbac.serviceAccounts={web},label.enabled=false", &[create]),
+        ("rbac.serviceAccounts={web}", &[]),
+        ("rbac.serviceAccounts={web},admissionPolicy.allAccounts=false,label.enabled=false", &[create]),
         ("lock.leaseName=web.once.x", &[alike]),
     ] {
         let arguments = ["--dry-run=server", "--set", "lock.kind=lease", "--set", values];

@@ -14,6 +14,7 @@ use support::wait_for_value;
 
 use crate::admission::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates, each_rule_alone};
 use crate::fixture::{COST, COST_RECEIPT, ELECTION as ELECTION_KEY, ROLE, TERM};
+use crate::helm::Helm;
 use crate::lease_policy::the_policy_of_the_manifests_guards_leases;
 
 const ELECTION: &str = "demo-bellwether";
@@ -374,4 +375,45 @@ fn the_policy_lets_allowed_keys_change_and_names_the_value_for_others() -> Resul
         ensure!(refused.message().contains(words), "{refused}");
     }
     Ok(())
+}
+
+#[test]
+fn the_policy_lets_openshift_write_its_annotations_during_a_patch() -> Result<()> {
+    let fixture = PolicyFixture::new(PolicySource::Chart)?;
+    let mut patch = label(ROLE, Some("leader"));
+    patch["metadata"]["annotations"] =
+        json!({"openshift.io/scc": "anyuid", "security.openshift.io/validated-scc-subject-type": "serviceaccount"});
+    fixture.patch(&fixture.sidecar("web-0")?, "web-0", &patch)?.ok().map(drop)
+}
+
+#[test]
+fn each_plain_manifest_brings_policies_that_allow_its_election_and_no_other_image() -> Result<()> {
+    let server = ApiServer::shared()?;
+    let (admin, shell) = (server.admin(), Helm::new(4, server)?);
+    for (file, account, has_lease) in [
+        ("trial", "trial-bellwether", false),
+        ("external-etcd", "demo-bellwether", false),
+        ("lease", "lease-bellwether", true),
+        ("exec", "singleton", true),
+    ] {
+        let namespace = admin.create_namespace("plain", PodSecurity::Restricted)?;
+        shell.shell(&format!("kubectl apply --namespace {namespace} --filename manifests/{file}.yaml"))?;
+        admin.create_pod(&namespace, &PodOptions::new("web-0", account).labelled(ELECTION_KEY, account))?;
+        let fixture = PolicyFixture { server, namespace };
+        fixture.wait_until_in_force(REFUSED).context(file)?;
+        let sidecar = fixture.sidecar("web-0")?;
+        fixture.patch(&sidecar, "web-0", &label(ROLE, Some("leader")))?.ok()?;
+        let mut containers = admin.pod_object(&fixture.namespace, "web-0")?["spec"]["containers"].take();
+        containers[0]["image"] = json!("other");
+        let refused = fixture.patch(&sidecar, "web-0", &json!({"spec": {"containers": containers}}))?;
+        ensure!(refused.message().contains("the pod's spec may not change"), "{file}: {refused}");
+        if has_lease {
+            let leases = format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases?dryRun=All", fixture.namespace);
+            let create = |name| sidecar.post(&leases, &json!({"metadata": {"name": name}}));
+            wait_for_value("another Lease is refused", || create("other"), |answer| answer.status == REFUSED)?;
+            create(account)?.ok()?;
+        }
+    }
+    // The chart's account has the name of the one in external-etcd.yaml, but other policies or none.
+    PolicyFixture::new(PolicySource::Nobody).map(drop)
 }

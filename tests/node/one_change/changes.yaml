@@ -72,7 +72,7 @@
     rbac.serviceAccounts: [[other]]
     admissionPolicy.enabled: [false]
     admissionPolicy.allowedKeys: [[team]]
-    admissionPolicy.allAccounts: [true]
+    admissionPolicy.allAccounts: [false]
     leaderPort.enabled: [true]
 - begins: {election: {epoch: 1}, timings: {failoverTime: ""}}
   changes:

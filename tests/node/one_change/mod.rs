@@ -18,8 +18,9 @@ mod release;
 mod soak;
 mod stores;
 
-/// The values that changes.yaml lacks. The first three reach only other objects. Observers are not meant to lead.
-const NOT_CHANGED: [&str; 5] = ["metrics", "service", "timings.versionGuard", "etcd.trial", "election.neverLead"];
+/// The values that changes.yaml lacks. All but the last leave the replicas as they are. Observers are not meant to lead.
+const NOT_CHANGED: [&str; 7] =
+    ["metrics", "service", "podDisruptionBudget", "test", "timings.versionGuard", "etcd.trial", "election.neverLead"];
 
 #[derive(Deserialize)]
 struct Entry {

@@ -10,6 +10,8 @@ bellwether:
         existingSecret: shop-etcd
       client:
         existingSecret: shop-etcd
+  podDisruptionBudget:
+    enabled: true
   service:
     leader:
       ports:

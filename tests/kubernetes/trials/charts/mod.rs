@@ -18,9 +18,10 @@ use support::kubernetes::{ApiClient, ApiServer, Content, Manifest, PodSecurity};
 use support::wait_for_value;
 use tempfile::TempDir;
 
-use crate::helm::{Helm, HelmOutput, chart, ci_values};
+use crate::helm::{Helm, HelmOutput, TRIAL_ETCD, chart, ci_values};
 use crate::pods::{nothing_was_refused, only_the_sidecar_has_the_token, wait_for_pods};
 
+mod from_release;
 mod injection;
 mod lock_changes;
 mod namespace_admin;
@@ -67,10 +68,12 @@ impl Release {
         self.helm.run(&self.namespace, arguments)
     }
 
-    /// Runs `helm install` or `helm upgrade`, which must succeed without a warning.
+    /// Runs `helm install` or `helm upgrade`, which must succeed without a warning. The application chart gets the trial
+    /// etcd, unless the arguments name a store.
     fn put(&self, command: &str, arguments: &[&str]) -> Result<HelmOutput> {
         let chart = self.chart.to_str().context("the path is text")?;
-        let said = self.helm(&[&[command, "demo", chart], arguments].concat())?;
+        let store = (self.chart == crate::helm::chart()).then_some(TRIAL_ETCD);
+        let said = self.helm(&[&[command, "demo", chart], store.as_slice(), arguments].concat())?;
         ensure!(said.warnings().is_empty(), "{said:?}");
         Ok(said)
     }
@@ -139,7 +142,7 @@ fn library_example() -> Result<(TempDir, PathBuf)> {
     Ok((folder, shop))
 }
 
-/// Installs, upgrades and uninstalls a release with the chart's own values.
+/// Installs, upgrades and uninstalls a release with the chart's own values and the trial etcd.
 fn a_bare_install(major: u8) -> Result<()> {
     let release = Release::new(major)?;
     let said = release.put("install", &[])?;
@@ -227,7 +230,7 @@ fn an_old_trial_etcd_outlives_an_upgrade(major: u8) -> Result<()> {
     let (_folder, old) =
         old_chart("etcd-trial.yaml", "  updateStrategy:\n    {{- toYaml $strategy | nindent 4 }}\n", "")?;
     let release = Release::new(major)?;
-    release.helm(&["install", "demo", old.to_str().context("the path is text")?])?;
+    release.helm(&["install", "demo", old.to_str().context("the path is text")?, TRIAL_ETCD])?;
     let pod = release.pods(TRIAL, 1)?.remove(0);
     let uid = || anyhow::Ok(release.admin.pod_object(&release.namespace, &pod)?["metadata"]["uid"].clone());
     let before = uid()?;
@@ -440,8 +443,8 @@ mod soak {
         let (_folder, old) = old_chart("_helpers.tpl", " | quote }}", " }}")?;
         for major in [3, 4] {
             let release = Release::new(major)?;
-            release.helm(&["install", "null", old.to_str().context("the path is text")?])?;
-            release.helm(&["upgrade", "null", chart().to_str().context("the path is text")?])?;
+            release.helm(&["install", "null", old.to_str().context("the path is text")?, TRIAL_ETCD])?;
+            release.helm(&["upgrade", "null", chart().to_str().context("the path is text")?, TRIAL_ETCD])?;
         }
         Ok(())
     }
@@ -456,7 +459,7 @@ mod soak {
     fn an_upgrade_keeps_the_cluster_token_of_an_old_trial_etcd() -> Result<()> {
         let (_folder, old) = old_chart("etcd-trial.yaml", "- {{ $token }}", "- --initial-cluster-token=old")?;
         let release = Release::new(4)?;
-        release.helm(&["install", "demo", old.to_str().context("the path is text")?])?;
+        release.helm(&["install", "demo", old.to_str().context("the path is text")?, TRIAL_ETCD])?;
         release.put("upgrade", &[])?;
         let manifest = release.helm(&["get", "manifest", "demo"])?.stdout;
         ensure!(manifest.contains("- --initial-cluster-token=old\n"), "{manifest}");

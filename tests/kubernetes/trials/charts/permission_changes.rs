@@ -6,7 +6,7 @@ mod slow {
 
     use super::super::{Release, library_example, try_upgrades};
 
-    const LONG: &str = "lock.kind=lease,timings.failoverTime=3s";
+    const LONG: &str = "lock.kind=lease,timings.failoverTime=3s,timings.leaseTtl=5m";
     const REFUSED: &str = "could not release the Lease";
 
     #[test]

@@ -14,7 +14,7 @@ use crate::deputy::{REPAIR, TWO_NODES, refusals_during, wait_for_deputy};
 use crate::scenario::{POLL_INTERVAL, Scenario};
 use crate::watching::ONLY_LOOKS;
 
-const WITH_DEPUTY: [&str; 2] = ["--set", "timings.failoverTime=3s"];
+const WITH_DEPUTY: [&str; 2] = ["--set", "timings.failoverTime=3s,timings.leaseTtl=5m"];
 /// Clearly less than the failover time.
 const HANDOVER_MAX: Duration = Duration::from_secs(2);
 /// As long as the upgrade of a control plane with one instance.
@@ -31,7 +31,7 @@ fn rollouts_that_turn_the_deputy_on_keep_it_and_turn_it_off_hand_over_at_once() 
     for (round, time) in ["3s", "3s", ""].into_iter().cycle().take(3 * trials(1, 2)?).enumerate() {
         scenario.wait_for_leader(|_| true)?;
         let watching = scenario.watch_with(POLL_INTERVAL, ONLY_LOOKS)?;
-        let values = format!("timings.failoverTime={time},podAnnotations.round={round}");
+        let values = format!("timings.failoverTime={time},timings.leaseTtl=5m,podAnnotations.round={round}");
         scenario.upgrade(&[TWO_NODES, ["--set-string", &values]].concat())?;
         super::wait_for_only(&scenario, 2)?;
         scenario.wait_for_leader(|_| true)?;

@@ -16,6 +16,9 @@ use crate::wait_for;
 /// The Kubernetes version for rendering without a server. It is the version of the server in these tests.
 const KUBE_VERSION: &str = "1.36.3";
 
+/// Gives a release a store, unless its other values name one. The test clusters have no `StorageClass`.
+pub const TRIAL_ETCD: &str = "--set=etcd.trial.enabled=true,etcd.trial.persistence.enabled=false";
+
 /// The output of a command.
 #[derive(Debug)]
 pub struct HelmOutput {
@@ -102,7 +105,7 @@ impl Helm {
     pub fn template(&self, namespace: &str, arguments: &[&str]) -> Result<Vec<Manifest>> {
         let chart = chart();
         let chart = chart.to_str().context("the path is not UTF-8")?;
-        let mut all = vec!["template", "demo", chart, "--kube-version", KUBE_VERSION];
+        let mut all = vec!["template", "demo", chart, "--kube-version", KUBE_VERSION, TRIAL_ETCD];
         all.extend(arguments);
         manifests(&self.run(namespace, &all)?.stdout)
     }

@@ -23,10 +23,9 @@ spec:
     spec:
       # The service account, without a mounted token, and enough time to release the lock.
       {{- include "bellwether.podSpec" $bellwether | nindent 6 }}
-      {{- with include "bellwether.nodeSpread" $bellwether }}
-      topologySpreadConstraints:
-        {{- . | nindent 8 }}
-      {{- end }}
+      # Prefers different nodes. To keep rules of your own, pass them as "affinity" in the dict.
+      affinity:
+        {{- include "bellwether.affinity" $bellwether | nindent 8 }}
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
