@@ -101,7 +101,8 @@ fn on_openshift_only_a_seccomp_profile_of_the_user_stays() -> Result<()> {
         let arguments = ["--api-versions=security.openshift.io/v1", "--set=restrictContainers=false", "--set", values];
         helm("template", "demo", "shop", &arguments)
     };
-    for values in ["replicas=3", "podSecurityContext.runAsUser=0", "exec.container=poller,lock.kind=lease"] {
+    let as_root = "podSecurityContext.runAsUser=0,containers[0].name=app,containers[0].image=app";
+    for values in ["replicas=3", as_root, "exec.container=poller,lock.kind=lease"] {
         let rendered = on_openshift(values)?;
         ensure!(!rendered.contains("seccompProfile"), "{values}: {rendered}");
     }
