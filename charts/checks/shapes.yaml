@@ -106,7 +106,7 @@
 # Without a workload there are no replicas. An account that the chart does not own gets the rights and the policies.
 - [1.36/no-workload, 'kind: (Deployment|StatefulSet|PodDisruptionBudget|MutatingAdmissionPolicy)$', 0]
 - [1.36/no-workload, '^    name: "web"$', 1]
-- [1.36/no-workload, 'serviceaccount:demo:web', 1]
+- [1.36/no-workload, 'serviceaccount:demo:web', 2]
 - [1.36/no-workload, 'targetPort: web$', 1]
 - [1.36/injection, 'serviceaccount:demo:web.*serviceaccount:demo:worker', 1]
 - [1.36/injection, 'kind: MutatingAdmissionPolicy(Binding)?$', 2]
