@@ -79,7 +79,11 @@ policy() {
 # own_policy NAME LEASE: the same policies for the accounts of one file, and without the second if LEASE is empty. They have their own
 # names, so that whoever deletes the file's objects does not delete the policies of all other workloads.
 own_policy() {
-  policy | awk -v lease="$2" '/^---/ { documents++ } lease || documents <= 2' | sed -E \
+  policy | awk -v lease="$2" '
+    /^---/ { head = ""; named = 0 }
+    !named { head = head $0 "\n" }
+    named && kept { print }
+    !named && /^  name: / { named = 1; kept = lease || $2 !~ /^leases/; if (kept) printf "%s", head }' | sed -E \
     -e "s/^(  (name|policyName): (sidecars|leases))\\./\\1-$1./" \
     -e 's/^metadata:$/&\n  labels: {app.kubernetes.io\/component: policy}/' \
     -e "s/^        - \\{key: .*, operator: Exists\\}\$/&\\n        - {key: bellwether.dev\\/policy, operator: In, values: [$1]}/"
@@ -132,7 +136,8 @@ render_all() {
 The admission policies at the end limit what the token of a sidecar can change, in each namespace that has this file. They need Kubernetes
 1.30 and a cluster administrator. To go without them, add --selector app.kubernetes.io/component!=policy to `kubectl apply`. Add it to
 `kubectl delete` too while another namespace has this file.'
-  workload trial --set etcd.trial.enabled=true | write trial.yaml 'A poller in three replicas, each with the sidecar, and one etcd member. Only for trying things out.
+  workload trial --set etcd.trial.enabled=true |
+    write trial.yaml 'A poller in three replicas, each with the sidecar, and one etcd member. Only for trying things out.
 
   kubectl create namespace trial
   kubectl apply --namespace trial --filename manifests/trial.yaml

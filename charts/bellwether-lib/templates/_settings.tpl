@@ -114,7 +114,7 @@ completes the values once for each dict.
       {{- fail (printf "bellwether-lib: \"config\" has no %q. Pass all values of the dependency (.Values.bellwether), which include the defaults" $key) -}}
     {{- end -}}
   {{- end -}}
-  {{- include "bellwether.completeValues" (list .config "bellwether.valueRules" .root) -}}
+  {{- include "bellwether.completeValues" (list .config .root "bellwether.valueRules") -}}
   {{- $_ := set . "isComplete" true -}}
 {{- end -}}
 {{- end }}
@@ -122,10 +122,10 @@ completes the values once for each dict.
 {{/*
 Changes the values in place, so that no other template meets a missing key, null or a template, and refuses a text that has the wrong form.
 Helm deletes a default whose value the user sets to null, and `helm upgrade --reuse-values` lacks the defaults that a new version has added.
-Takes a list of the values, the name of the template with their rules, which scripts/chart_values.py explains, and the root.
+Takes a list of the values, the root, and the name of the template with their rules, which scripts/chart_values.py explains.
 */}}
 {{- define "bellwether.completeValues" -}}
-{{- $group := dict "values" (first .) "rules" (include (index . 1) . | fromJson) "path" "" "forms" (include "bellwether.forms" . | fromYaml) "root" (last .) -}}
+{{- $group := dict "values" (first .) "rules" (include (last .) . | fromJson) "path" "" "forms" (include "bellwether.forms" . | fromYaml) "root" (index . 1) -}}
 {{- range $key := list "imageRegistry" "imagePullSecrets" -}}
   {{- include "bellwether.fillIn" (list $group.root ($group.values.global | default dict) $key true) -}}
 {{- end -}}

@@ -1,6 +1,6 @@
 {{/*
-A chart's own workload with the sidecar added, followed by the library's objects and its test. The key `workload` has the workload's manifest
-as text. If the chart has turned its workload off, so that the text is empty, the result is empty too.
+A chart's own workload with the sidecar added, followed by the library's objects and its test. The key `workload` has the workload's
+manifest as text. If the chart has turned its workload off, so that the text is empty, the result is empty too.
 */}}
 {{- define "bellwether.workload" -}}
 {{- with $workload := include "bellwether.parsedWorkload" . | fromYaml -}}

@@ -1,6 +1,6 @@
 {{/* Each file begins with this template, directly or through `arguments`, because Helm chooses the order of the files. Takes the root. */}}
 {{- define "bellwether.app.completeValues" -}}
-{{- include "bellwether.completeValues" (list .Values "bellwether.app.valueRules" .) -}}
+{{- include "bellwether.completeValues" (list .Values . "bellwether.app.valueRules") -}}
 {{- end }}
 
 {{- define "bellwether.app.fullname" -}}
