@@ -45,9 +45,10 @@ impl Team {
         Ok(team)
     }
 
-    /// A block of the page, with this team's namespace, etcd and registry.
+    /// A block of the page, with this team's namespace, etcd and registry, and with the lines that turn the policies off.
     fn example(&self, name: &str) -> Result<String> {
         let text = self.etcd.put_into(Document::read("add-to-a-workload.md")?.example(name)?);
+        let text = text.replace("# admissionPolicy", "admissionPolicy").replace("# - ../bellwether", "- ../bellwether");
         Ok(text.replace("shop", &self.scenario.namespace).replace("registry.example.com", "docker.io/library"))
     }
 
