@@ -18,6 +18,7 @@ from typing import Any
 
 import chart_monitoring
 import chart_values
+import component_policies
 import lint_charts_nulls
 import yaml
 from validate_manifests import validate
@@ -80,6 +81,7 @@ def copy_sources(to: Path) -> Path:
 def generate(root: Path) -> Findings:
     chart_values.write(root)
     chart_monitoring.write(root)
+    component_policies.write(root)
     yield from fails("scripts/render-manifests.sh", root)
 
 

@@ -70,6 +70,7 @@ fn nothing_else_about_the_workload_changes() -> Result<()> {
             retain(&mut template["spec"][list], |name| !name.starts_with("bellwether"));
         }
         remove(&mut template["spec"], "automountServiceAccountToken");
+        remove(&mut template["spec"], "affinity");
         remove(&mut template["metadata"]["labels"], "bellwether.dev/election");
         ensure!(after == before, "{kind}\n{after:#}\n{before:#}");
     }
@@ -109,7 +110,10 @@ fn everything_is_named_after_the_workload_and_refers_to_each_other() -> Result<(
 
         let sidecar = named(&pod_spec(workload)["initContainers"], "bellwether")?;
         let [defaults, settings] = config_maps(&objects, sidecar)?;
-        ensure!(defaults["data"] == json!({"BELLWETHER_TELEMETRY": "[::]:4041"}), "{defaults}");
+        ensure!(
+            defaults["data"] == json!({"BELLWETHER_APP_HEALTH": "pod", "BELLWETHER_TELEMETRY": "[::]:4041"}),
+            "{defaults}"
+        );
         let settings = &settings["metadata"]["name"];
         ensure!(settings.as_str().is_some_and(|name| name.starts_with("web-app-bellwether-")), "{settings}: no hash");
         named(&sidecar["volumeMounts"], "bellwether-token")?;
@@ -154,8 +158,8 @@ fn names_and_namespaces_of_overlays_apply_to_all_objects() -> Result<()> {
     ensure!(pod_spec(workload)["serviceAccountName"] == "eu-web");
     let sidecar = named(&pod_spec(workload)["initContainers"], "bellwether")?;
     config_maps(&objects, sidecar)?;
-    // The election keeps its name, and all objects that refer to it use the same name.
     let election = &workload["spec"]["template"]["metadata"]["labels"]["bellwether.dev/election"];
+    ensure!(election == "eu-web-app", "{election}");
     ensure!(objects.only("Service")?["spec"]["selector"]["bellwether.dev/election"] == *election);
     ensure!(objects.only("ServiceAccount")?["metadata"]["labels"]["bellwether.dev/election"] == *election);
     Ok(())
@@ -271,38 +275,6 @@ fn with_a_lease_the_sidecar_is_the_same_but_for_the_lock() -> Result<()> {
 }
 
 #[test]
-fn the_lease_keeps_its_name_in_overlays() -> Result<()> {
-    let namesakes = ["ConfigMap", "Secret", "Service", "ServiceAccount"]
-        .map(|kind| format!("{{apiVersion: v1, kind: {kind}, metadata: {{name: web-app}}}}"))
-        .join("\n---\n");
-    let objects = build_files(&[
-        ("kustomization.yaml", "{resources: [app], namespace: shop, namePrefix: eu-}"),
-        ("app/kustomization.yaml", &WITHOUT_ETCD.replace("[lease]", "[../lease]")),
-        ("app/workload.yaml", &format!("{}\n---\n{namesakes}", workload("Deployment", "serviceAccountName: web-app"))),
-    ])?;
-    let sidecar = named(&pod_spec(objects.only("Deployment")?)["initContainers"], "bellwether")?;
-    ensure!(sidecar["args"][3] == "web-app-lock", "{}", sidecar["args"]);
-    ensure!(objects.get("Role", "eu-web-app-lease")?["rules"][0]["resourceNames"] == json!(["web-app-lock"]));
-    ensure!(objects.only("ServiceAccount")?["metadata"]["labels"]["bellwether.dev/lease"] == "web-app-lock");
-    Ok(())
-}
-
-#[test]
-fn the_components_give_the_rights_that_the_chart_gives_for_a_lease() -> Result<()> {
-    let role = |file: &str| -> Result<Vec<Value>> {
-        let objects = Objects::read(file)?;
-        let mut rules = objects.only("Role")?["rules"].as_array().cloned().unwrap_or_default();
-        for rule in &mut rules {
-            remove(rule, "resourceNames");
-        }
-        Ok(rules)
-    };
-    let ours = [role("components/lease/role.yaml")?, role("components/sidecar/role.yaml")?].concat();
-    ensure!(ours == role("lease.yaml")?, "{ours:#?}");
-    Ok(())
-}
-
-#[test]
 fn a_name_that_looks_like_a_number_stays_text() -> Result<()> {
     let account = "{apiVersion: v1, kind: ServiceAccount, metadata: {name: web}}";
     let both = format!("{}\n---\n{account}", workload("Deployment", ACCOUNT).replace("web-app", "'1234'"));
@@ -323,6 +295,12 @@ fn all_objects_are_in_the_namespace_that_the_workload_names() -> Result<()> {
             let objects = build_files(&[("kustomization.yaml", kustomization), ("workload.yaml", &workload)])?;
             for object in objects.all() {
                 ensure!(object["metadata"]["namespace"] == namespace, "{object:#}");
+                let selected = &object["spec"]["paramRef"]["selector"]["matchLabels"];
+                for label in
+                    [selected, &object["metadata"]["labels"]].iter().filter_map(|it| it.get("bellwether.dev/namespace"))
+                {
+                    ensure!(*label == namespace.as_str().unwrap_or("NONE"), "{object:#}");
+                }
             }
             let sidecar = named(&pod_spec(objects.only("Deployment")?)["initContainers"], "bellwether")?;
             let defaults = &sidecar["envFrom"][0]["configMapRef"]["name"];
@@ -349,6 +327,31 @@ fn fast_failover_extends_each_component_and_keeps_the_pod_s_own_constraints() ->
         );
         ensure!(names(&sidecar["ports"]) == ["heartbeat", "telemetry"], "{component}: {sidecar:#}");
         assert_eq!(spec["topologySpreadConstraints"], json!(own), "{component}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_pods_prefer_different_nodes_and_keep_their_own_affinity() -> Result<()> {
+    const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+    let term = |key: &str| json!({"labelSelector": {"matchLabels": {"bellwether.dev/election": "web-app"}}, "topologyKey": key});
+    let [ours, theirs] =
+        ["kubernetes.io/hostname", "rack"].map(|key| json!({"weight": 100, "podAffinityTerm": term(key)}));
+    let required = json!({"requiredDuringSchedulingIgnoredDuringExecution": [term("rack")]});
+    for (own, terms) in [
+        (json!({}), json!([ours])),
+        (Value::Null, json!([ours])),
+        (json!({"podAntiAffinity": null}), json!([ours])),
+        (json!({"podAffinity": required, "podAntiAffinity": required}), json!([ours])),
+        (json!({"podAntiAffinity": {PREFERRED: [theirs]}}), json!([theirs, ours])),
+    ] {
+        let objects = build("Deployment", &format!("{ACCOUNT}, affinity: {own}"))?;
+        let spec = pod_spec(objects.only("Deployment")?);
+        let mut expected = own;
+        expected["podAntiAffinity"][PREFERRED] = terms;
+        assert_eq!(spec["affinity"], expected);
+        // Any constraint would turn off the scheduler's default spread over zones.
+        assert_eq!(spec["topologySpreadConstraints"], Value::Null);
     }
     Ok(())
 }

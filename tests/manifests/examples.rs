@@ -109,3 +109,15 @@ fn the_stateful_set_s_leader_has_a_service_with_an_address_of_its_own() -> Resul
     ensure!(port["containerPort"] == 8080, "{port}");
     Ok(())
 }
+
+#[test]
+fn each_example_passes_the_namespace_of_its_pod() -> Result<()> {
+    for (example, objects) in examples()?.into_iter().filter(|(name, _)| name != "etcd") {
+        let job = objects.only("CronJob").map(|it| &pod_spec(&it["spec"]["jobTemplate"])["containers"][0]);
+        let sidecar = workloads(&objects).find_map(|it| named(&pod_spec(it)["initContainers"], "bellwether").ok());
+        let variable =
+            named(&job.ok().or(sidecar).context("no sidecar")?["env"], "BELLWETHER_NAMESPACE").context(example)?;
+        ensure!(variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.namespace", "{variable}");
+    }
+    Ok(())
+}

@@ -77,7 +77,7 @@ pub fn kustomize(folder: &Path) -> Result<Objects> {
 /// folders with their names.
 pub fn build_files(files: &[(&str, &str)]) -> Result<Objects> {
     let folder = TempDir::with_prefix("bellwether-manifests-")?;
-    for name in ["sidecar", "lease", "etcd-mtls", "fast-failover"] {
+    for name in ["sidecar", "lease", "etcd-mtls", "fast-failover", "node-spread", "no-admission-policy"] {
         symlink(manifests().join("components").join(name), folder.path().join(name))?;
     }
     for (path, content) in files {

@@ -6,4 +6,5 @@
 mod component;
 mod examples;
 mod kustomize;
+mod overlays;
 mod rendered;

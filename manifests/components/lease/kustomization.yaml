@@ -3,9 +3,11 @@ apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 
 components:
+  - policy
   - ../sidecar
 
 resources:
+  - lease-name.yaml
   - role.yaml
   - role-binding.yaml
 
@@ -15,6 +17,7 @@ patches:
 
 transformers:
   - ../sidecar/last-init-container
+  - ../sidecar/former-names
 
 replacements:
   # The Lease's name is <workload>-lock. If it were only the workload's name, kustomize could mistake the name in the Role for that of a
@@ -31,9 +34,12 @@ replacements:
         fieldPaths: [rules.0.resourceNames.0]
         options: {delimiter: "-", index: 0}
       - select: {kind: RoleBinding, name: WORKLOAD-lease}
-        fieldPaths: [roleRef.name]
+        fieldPaths: [roleRef.name, "metadata.labels.[bellwether.dev/election]", "metadata.labels.[bellwether.dev/lease]"]
         options: {delimiter: "-", index: 0}
-  # Tells the policy (manifests/policy.yaml) which Lease the account may write. Only for accounts in this kustomization.
+      - select: {kind: ValidatingAdmissionPolicyBinding, name: WORKLOAD-bellwether-leases}
+        fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/election]"]
+        options: {delimiter: "-", index: 0}
+  # Tells manifests/policy.yaml which Lease the account may write.
   - source: {kind: Role, name: WORKLOAD-lease, fieldPath: rules.0.resourceNames.0}
     targets:
       - select: {kind: ServiceAccount}
@@ -46,9 +52,6 @@ replacements:
   # These must be last, because the replacements above find the objects by their old names.
   - source: {group: apps, fieldPath: metadata.name}
     targets:
-      - select: {kind: Role, name: WORKLOAD-lease}
-        fieldPaths: [metadata.name]
-        options: {delimiter: "-", index: 0}
-      - select: {kind: RoleBinding, name: WORKLOAD-lease}
-        fieldPaths: [metadata.name]
-        options: {delimiter: "-", index: 0}
+      - {select: {name: WORKLOAD-lease}, fieldPaths: [metadata.name], options: {delimiter: "-", index: 0}}
+      - {select: {name: WORKLOAD-lock}, fieldPaths: [metadata.name], options: {delimiter: "-", index: 0}}
+      - {select: {name: WORKLOAD-bellwether-leases}, fieldPaths: [metadata.name], options: {delimiter: "-", index: 0}}

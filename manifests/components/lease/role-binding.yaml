@@ -2,6 +2,11 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: WORKLOAD-lease
+  # The admission policy finds this binding by its labels, and limits its subjects.
+  labels:
+    bellwether.dev/election: WORKLOAD
+    bellwether.dev/lease: WORKLOAD-lock
+    bellwether.dev/namespace: NONE
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

@@ -3,8 +3,7 @@ kind: Role
 metadata:
   name: WORKLOAD-lease
 rules:
-  # Only the Lease that is the lock. WARNING: RBAC cannot limit `create` to a name.
-  # Without manifests/policy.yaml, the token can create any Lease.
+  # Only the Lease that is the lock. RBAC cannot limit `create` to a name: the admission policy does that.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     resourceNames: [WORKLOAD-lock]

@@ -4,5 +4,7 @@ kind: ConfigMap
 metadata:
   name: WORKLOAD-bellwether-defaults
 data:
+  # A pod leads only while its containers run.
+  BELLWETHER_APP_HEALTH: pod
   # IPv6 and IPv4, because the kubelet connects to the pod's address.
   BELLWETHER_TELEMETRY: "[::]:4041"

@@ -7,10 +7,13 @@ apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 
 components:
+  - policy
   - namespace
+  - ../node-spread
 
 resources:
   - defaults.yaml
+  - election-name.yaml
   - role.yaml
   - role-binding.yaml
   - leader-service.yaml
@@ -25,6 +28,7 @@ patches:
 
 transformers:
   - last-init-container
+  - former-names
 
 replacements:
   # The election and all objects get their names from the workload.
@@ -40,11 +44,14 @@ replacements:
         options: {delimiter: "-", index: 0}
       - select: {kind: Service, name: WORKLOAD-leader}
         fieldPaths: ["spec.selector.[bellwether.dev/election]"]
-      # Tells the policy (manifests/policy.yaml) which accounts to check. Only for accounts in this kustomization.
+      # For manifests/policy.yaml, which limits the account if no-admission-policy has removed the workload's own policies.
       - select: {kind: ServiceAccount}
         fieldPaths: ["metadata.labels.[bellwether.dev/election]"]
       - select: {kind: RoleBinding, name: WORKLOAD-pod-label}
-        fieldPaths: [roleRef.name]
+        fieldPaths: [roleRef.name, "metadata.labels.[bellwether.dev/election]"]
+        options: {delimiter: "-", index: 0}
+      - select: {kind: ValidatingAdmissionPolicyBinding, name: WORKLOAD-bellwether-pods}
+        fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/election]"]
         options: {delimiter: "-", index: 0}
   - source: {group: apps, fieldPath: spec.template.spec.serviceAccountName}
     targets:
@@ -53,15 +60,8 @@ replacements:
   # These must be last, because the replacements above find the objects by their old names.
   - source: {group: apps, fieldPath: metadata.name}
     targets:
-      - select: {kind: Service, name: WORKLOAD-leader}
-        fieldPaths: [metadata.name]
-        options: {delimiter: "-", index: 0}
-      - select: {kind: Role, name: WORKLOAD-pod-label}
-        fieldPaths: [metadata.name]
-        options: {delimiter: "-", index: 0}
-      - select: {kind: RoleBinding, name: WORKLOAD-pod-label}
-        fieldPaths: [metadata.name]
-        options: {delimiter: "-", index: 0}
-      - select: {kind: ConfigMap, name: WORKLOAD-bellwether-defaults}
-        fieldPaths: [metadata.name]
-        options: {delimiter: "-", index: 0}
+      - {select: {name: WORKLOAD-leader}, fieldPaths: [metadata.name], options: {delimiter: "-", index: 0}}
+      - {select: {name: WORKLOAD-pod-label}, fieldPaths: [metadata.name], options: {delimiter: "-", index: 0}}
+      - {select: {name: WORKLOAD-bellwether-defaults}, fieldPaths: [metadata.name], options: {delimiter: "-", index: 0}}
+      - {select: {name: WORKLOAD-bellwether-pods}, fieldPaths: [metadata.name], options: {delimiter: "-", index: 0}}
+      - {select: {kind: ElectionName}, fieldPaths: [metadata.name]}

@@ -4,7 +4,7 @@ metadata:
   name: WORKLOAD-pod-label
 rules:
   # For the sidecar's own pod, and for the election's pods with the leader's label. There are no rights to update, create or delete, and
-  # none for sub-resources. WARNING: without manifests/policy.yaml, the token can change the image of every pod in the namespace.
+  # none for sub-resources. RBAC cannot limit `patch` to labels: the admission policy does that.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, patch]

@@ -51,7 +51,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['rollouts-pod-template-hash']"}}
             - name: BELLWETHER_POD_REVISION
               value: $(POD_TEMPLATE_HASH)$(CONTROLLER_REVISION_HASH)$(ARGO_ROLLOUTS_REVISION)
-            # For `BELLWETHER_APP_HEALTH: pod` in the ConfigMap.
+            # The health check leaves out the sidecar's own container.
             - name: BELLWETHER_CONTAINER_NAME
               value: bellwether
             - name: BELLWETHER_POD_LABEL

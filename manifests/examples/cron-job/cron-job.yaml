@@ -2,7 +2,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: report
-  # With these labels, manifests/policy.yaml lets the account write only the Leases of this election.
+  # For manifests/policy.yaml, if you leave out the CronJob's own policy.
   labels:
     bellwether.dev/election: report
     bellwether.dev/lease: report
@@ -12,13 +12,18 @@ kind: Role
 metadata:
   name: report
 rules:
-  # WARNING: without manifests/policy.yaml, the token can create and change every Lease in the namespace.
+  # RBAC cannot match the start of a name: the admission policy limits the writes to the Leases of this election.
   - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, create, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: report
+  # The admission policy finds this binding by its labels, and limits its subjects. Kustomize fills in the namespace.
+  labels:
+    bellwether.dev/election: report
+    bellwether.dev/lease: report
+    bellwether.dev/namespace: NONE
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: report}
 subjects:
   - {kind: ServiceAccount, name: report}
@@ -42,6 +47,8 @@ spec:
       # More than three times --max-run. Without it, a Job whose pod never starts would never fail.
       activeDeadlineSeconds: 25200
       template:
+        metadata:
+          labels: {bellwether.dev/election: report}
         spec:
           # Each try gets a pod of its own, whose log stays.
           restartPolicy: Never
@@ -58,13 +65,17 @@ spec:
                 - report
                 - --schedule=0 2 * * *
                 - --timezone=Etc/UTC
-                - --election=report
                 - --lock=lease
                 # Add --take-over if the command is safe to repeat after its pod was killed or evicted.
                 - --retry-failed
                 - --max-run=2h
                 - --
                 - /usr/local/bin/report
+              env:
+                - name: BELLWETHER_ELECTION
+                  valueFrom: {fieldRef: {fieldPath: "metadata.labels['bellwether.dev/election']"}}
+                - name: BELLWETHER_NAMESPACE
+                  valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
               resources:
                 requests: {cpu: 10m, memory: 32Mi}
                 limits: {memory: 128Mi}

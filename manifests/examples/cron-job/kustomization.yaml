@@ -9,5 +9,18 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
   - cron-job.yaml
+  - names.yaml
+components:
+  # If you are not a cluster administrator, add ../../components/no-admission-policy after it.
+  - ../../components/lease/policy
+# Names the policy after the election.
+replacements:
+  - source: {kind: RoleBinding, fieldPath: "metadata.labels.[bellwether.dev/election]"}
+    targets:
+      - select: {kind: ValidatingAdmissionPolicyBinding}
+        fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/election]"]
+        options: {delimiter: "-", index: 0}
+      - select: {name: WORKLOAD-bellwether-leases}
+        options: {delimiter: "-", index: 0}
 images:
   - {name: report, newName: example.com/report, newTag: "1.0"}

@@ -9,10 +9,8 @@ resources:
 components:
   - ../../components/etcd-mtls
   - ../../components/fast-failover
-  - ../../components/node-spread
 configMapGenerator:
   - name: web-bellwether
     literals:
       - BELLWETHER_ETCD_ENDPOINTS=https://etcd-0.etcd:2379,https://etcd-1.etcd:2379,https://etcd-2.etcd:2379
       - BELLWETHER_FAILOVER_TIME=3s
-      - BELLWETHER_APP_HEALTH=pod

@@ -1,13 +1,35 @@
 //! manifests/, applied by real kubectl to a real API server that enforces the restricted standard.
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use support::kubernetes::{ApiClient, ApiServer, PodSecurity, kubernetes_binary};
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
+use support::kubernetes::{
+    ApiAnswer, ApiClient, ApiServer, Content, PodOptions, PodSecurity, TokenMount, kubernetes_binary,
+};
+use support::ports::free_loopback_address;
+use support::{Sidecar, SidecarOptions, released, skip, wait_for, wait_for_value};
 use tempfile::TempDir;
 
+use crate::admission::REFUSED;
+use crate::application::running;
+use crate::fixture::{ELECTION, ROLE};
+use crate::helm::Helm;
 use crate::pods::{nothing_was_refused, only_the_sidecar_has_the_token, wait_for_pods};
+
+/// A workload that knows nothing of the sidecar, and its account.
+pub const WORKLOAD: &str = "\
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 2, selector: {matchLabels: {app: web}},
+  template: {metadata: {labels: {app: web}}, spec: {serviceAccountName: web, containers: [{name: app, image: app}]}}}}
+---
+{apiVersion: v1, kind: ServiceAccount, metadata: {name: web}}";
+/// 0.6.0.
+const RELEASE: &str = "4c098b97";
+const ON_A_LEASE: &str = "components: [components/lease]\n";
 
 /// Runs `kubectl apply` with `--filename` or `--kustomize`, as the files themselves describe it. Runs it twice: the
 /// second run must replace no pod. Returns the new namespace.
@@ -63,4 +85,323 @@ fn each_manifest_runs_in_a_restricted_namespace_and_only_the_sidecar_has_the_tok
         nothing_was_refused(admin, &namespace).context(what)?;
     }
     Ok(())
+}
+
+/// The variables that the kubelet would give to the pod's sidecar, and its flags under the names of their variables.
+pub fn settings_of(admin: &ApiClient, pod: &Value) -> Result<BTreeMap<String, String>> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let (metadata, mut settings) = (&pod["metadata"], BTreeMap::new());
+    let sidecar =
+        pod["spec"]["initContainers"].as_array().and_then(|it| it.last()).context("the pod has no sidecar")?;
+    let list = |field: &str| sidecar[field].as_array().into_iter().flatten();
+    for source in list("envFrom") {
+        let (namespace, name) = (text(&metadata["namespace"]), text(&source["configMapRef"]["name"]));
+        let map = admin.get(&format!("/api/v1/namespaces/{namespace}/configmaps/{name}"))?.body;
+        settings.extend(map["data"].as_object().into_iter().flatten().map(|(name, value)| (name.clone(), text(value))));
+    }
+    for variable in list("env") {
+        let field = text(&variable["valueFrom"]["fieldRef"]["fieldPath"]);
+        let value = match field.split('\'').nth(1) {
+            Some(label) => text(&metadata["labels"][label]),
+            None if field.is_empty() => settings
+                .iter()
+                .fold(text(&variable["value"]), |value, (name, known)| value.replace(&format!("$({name})"), known)),
+            None => pod.pointer(&format!("/{}", field.replace('.', "/"))).map(text).unwrap_or_default(),
+        };
+        settings.insert(text(&variable["name"]), value);
+    }
+    for flag in list("args").map(text).collect::<Vec<_>>().join(" ").split(" --").skip(1) {
+        let (name, value) = flag.split_once(['=', ' ']).unwrap_or((flag, "true"));
+        settings.insert(format!("BELLWETHER_{}", name.to_uppercase().replace('-', "_")), value.to_owned());
+    }
+    Ok(settings)
+}
+
+/// A namespace, and a folder with `WORKLOAD` and the components.
+struct Team {
+    server: &'static ApiServer,
+    tools: Helm,
+    namespace: String,
+    folder: TempDir,
+}
+
+/// A real sidecar with the settings and the token of a pod.
+struct Replica {
+    sidecar: Sidecar,
+    _files: (TokenMount, TempDir),
+}
+
+impl Team {
+    fn new() -> Result<Self> {
+        let (server, folder) = (ApiServer::shared()?, TempDir::new()?);
+        fs::write(folder.path().join("web.yaml"), WORKLOAD)?;
+        let namespace = server.admin().create_namespace("components", PodSecurity::Privileged)?;
+        let team = Self { server, tools: Helm::new(4, server)?, namespace, folder };
+        team.take_components("tar -c -C manifests components")?;
+        Ok(team)
+    }
+
+    /// Replaces the components with those from this command's archive.
+    fn take_components(&self, archive: &str) -> Result<()> {
+        let folder = self.folder.path().display();
+        self.tools.shell(&format!("rm -rf '{folder}/components' && {archive} | tar -x -C '{folder}'")).map(drop)
+    }
+
+    fn kubectl(&self, verb: &str, kustomization: &str) -> Result<()> {
+        let text = format!("namespace: {}\nresources: [web.yaml]\n{kustomization}", self.namespace);
+        fs::write(self.folder.path().join("kustomization.yaml"), text)?;
+        self.tools.shell(&format!("cd '{}' && kubectl {verb} --cache-dir cache -k .", self.folder.path().display()))?;
+        Ok(())
+    }
+
+    fn pods(&self, selector: &str, count: usize) -> Result<Vec<String>> {
+        wait_for_pods(self.server.admin(), &self.namespace, selector, count)
+    }
+
+    fn token_of(&self, pod: &str) -> Result<ApiClient> {
+        self.server.client(&self.server.admin().pod_token(&self.namespace, pod)?)
+    }
+
+    fn patch(&self, client: &ApiClient, pod: &str, patch: &Value) -> Result<ApiAnswer> {
+        client.patch(
+            &format!("/api/v1/namespaces/{}/pods/{pod}?dryRun=All", self.namespace),
+            Content::MergePatch,
+            patch,
+        )
+    }
+
+    fn create_lease(&self, client: &ApiClient, metadata: &Value) -> Result<ApiAnswer> {
+        let path = format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases?dryRun=All", self.namespace);
+        client.post(&path, &json!({"metadata": metadata}))
+    }
+
+    /// Waits until the token of this pod gets this status when it replaces the image of a pod outside the election.
+    fn replacing_an_image_gets(&self, pod: &str, status: u16) -> Result<()> {
+        let admin = self.server.admin();
+        if admin.pods(&self.namespace, "app=db")?.is_empty() {
+            admin.create_service_account(&self.namespace, "db")?;
+            admin.create_pod(&self.namespace, &PodOptions::new("db", "db").labelled("app", "db"))?;
+        }
+        let (client, path) = (self.token_of(pod)?, format!("/api/v1/namespaces/{}/pods/db", self.namespace));
+        let mut containers = admin.get(&path)?.ok()?["spec"]["containers"].take();
+        containers[0]["image"] = json!("app:2");
+        let patch = json!({"spec": {"containers": containers}});
+        let replace = || self.patch(&client, "db", &patch);
+        wait_for_value(&format!("a new image gets {status}"), replace, |it| it.status == status).map(drop)
+    }
+
+    fn settings(&self, pod: &str) -> Result<BTreeMap<String, String>> {
+        settings_of(self.server.admin(), &self.server.admin().pod_object(&self.namespace, pod)?)
+    }
+
+    fn start(&self, pod: &str) -> Result<Replica> {
+        self.server.admin().write_container_state(&self.namespace, pod, &running(), 0)?;
+        let (token, state) = (self.server.mount_token(&self.namespace, pod)?, TempDir::new()?);
+        let settings = self.settings(pod)?;
+        let options = SidecarOptions {
+            election: settings["BELLWETHER_ELECTION"].clone(),
+            environment: settings.into_iter().collect(),
+            ..SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), pod, &[])
+        };
+        let kubeconfig = format!("--kubeconfig={}", token.kubeconfig(self.server.address())?.display());
+        let options = options.with(&[&kubeconfig, &format!("--state-dir={}", state.path().display())]);
+        Ok(Replica { sidecar: Sidecar::start(&options)?, _files: (token, state) })
+    }
+
+    fn has_the_label(&self, election: &str, pod: &str) -> Result<()> {
+        let leaders = || self.pods(&format!("{ELECTION}={election},{ROLE}=leader"), 1);
+        wait_for_value(&format!("{pod} has the leader's label"), leaders, |it| *it == [pod]).map(drop)
+    }
+}
+
+/// A block of manifests/README.md.
+fn example(name: &str) -> Result<&'static str> {
+    let page = include_str!("../../../manifests/README.md");
+    let (_, rest) = page.split_once(&format!("```yaml name={name}\n")).context("the page has no such block")?;
+    Ok(rest.split_once("```").context("the block has no end")?.0)
+}
+
+#[test]
+fn the_policies_limit_an_account_from_elsewhere_and_outlast_those_of_another_namespace() -> Result<()> {
+    let (team, other) = (Team::new()?, Team::new()?);
+    other.kubectl("apply", ON_A_LEASE)?;
+    fs::write(team.folder.path().join("web.yaml"), WORKLOAD.split("---").next().context("no workload")?)?;
+    team.server.admin().create_service_account(&team.namespace, "web")?;
+    team.kubectl("apply", &format!("{ON_A_LEASE}{}", example("allowed-keys")?))?;
+    let pod = &team.pods("app=web", 2)?[0];
+    let sidecar = team.token_of(pod)?;
+    team.replacing_an_image_gets(pod, REFUSED)?;
+    let create = || team.create_lease(&sidecar, &json!({"name": "other-lock"}));
+    wait_for_value("another Lease is refused", create, |it| it.status == REFUSED)?;
+    team.create_lease(&sidecar, &json!({"name": "web-lock"}))?.ok()?;
+
+    // The other namespace's policy does not allow this key.
+    let other_pod = &other.pods("app=web", 2)?[0];
+    other.replacing_an_image_gets(other_pod, REFUSED)?;
+    let labels = json!({"metadata": {"labels": {ROLE: "leader", "example.com/team": "shop"}}});
+    team.patch(&sidecar, pod, &labels)?.ok()?;
+    ensure!(other.patch(&other.token_of(other_pod)?, other_pod, &labels)?.status == REFUSED);
+
+    other.kubectl("delete", ON_A_LEASE)?;
+    // This fails if an object is missing.
+    team.kubectl("get", ON_A_LEASE)
+}
+
+#[test]
+fn the_policies_leave_the_application_what_its_own_role_allows() -> Result<()> {
+    let team = Team::new()?;
+    team.kubectl("apply", ON_A_LEASE)?;
+    let pod = &team.pods("app=web", 2)?[0];
+    let application = team.token_of(pod)?;
+    let lease_gets = |name: &str, status: u16| {
+        let create = || team.create_lease(&application, &json!({"name": name}));
+        wait_for_value(&format!("the Lease {name} gets {status}"), create, |it| it.status == status).map(drop)
+    };
+    let grant = |rule: &str| team.server.admin().grant(&team.namespace, "web", &format!("[{{{rule}}}]"));
+    let leases = "apiGroups: [coordination.k8s.io], resources: [leases]";
+
+    // The rule for named locks is the sidecar's.
+    grant(&format!("{leases}, verbs: [get, list, watch, create, update, delete]"))?;
+    lease_gets("controller", REFUSED)?;
+    grant(&format!("{leases}, resourceNames: [controller], verbs: [get, update]"))?;
+    lease_gets("controller", 201)?;
+    lease_gets("other", REFUSED)?;
+    grant(&format!("{leases}, verbs: [get, create, update, patch]"))?;
+    lease_gets("other", 201)?;
+
+    team.replacing_an_image_gets(pod, REFUSED)?;
+    grant("apiGroups: [''], resources: [pods], verbs: [update]")?;
+    team.replacing_an_image_gets(pod, 200)
+}
+
+#[test]
+fn a_namespace_admin_must_turn_the_policies_off() -> Result<()> {
+    let team = Team::new()?;
+    team.tools.act_as_namespace_admin(team.server, &team.namespace)?;
+    let refusal = team.kubectl("apply", ON_A_LEASE).err().context("no policy was applied")?;
+    ensure!(refusal.to_string().contains("validatingadmissionpolicies"), "{refusal}");
+    team.kubectl("apply", "components: [components/lease, components/no-admission-policy]")?;
+    team.replacing_an_image_gets(&team.pods("app=web", 2)?[0], 200)
+}
+
+#[test]
+fn the_cron_job_may_write_only_the_leases_of_its_own_variant() -> Result<()> {
+    let team = Team::new()?;
+    let folder = team.folder.path().display();
+    team.tools.shell(&format!("mkdir '{folder}/examples' && cp -R manifests/examples/cron-job '{folder}/examples'"))?;
+    let overlay = format!("{{namespace: {}, namePrefix: eu-, resources: [examples/cron-job]}}", team.namespace);
+    fs::write(team.folder.path().join("kustomization.yaml"), overlay)?;
+    team.tools.shell(&format!(
+        "cd '{folder}' && kubectl apply --cache-dir cache -k . && kubectl create job now --from cronjob/eu-report --cache-dir cache -n {}",
+        team.namespace
+    ))?;
+    team.server.admin().create_pod(&team.namespace, &PodOptions::new("report", "eu-report"))?;
+    let job = team.token_of("report")?;
+    let create = |election: &str| {
+        let labels = json!({ELECTION: election, "bellwether.dev/job": "report"});
+        team.create_lease(&job, &json!({"name": format!("{election}.once.report"), "labels": labels}))
+    };
+    wait_for_value("another variant's Lease is refused", || create("report"), |it| it.status == REFUSED)?;
+    create("eu-report")?.ok()?;
+    let started = team.server.admin().get(&format!("/apis/batch/v1/namespaces/{}/jobs/now", team.namespace))?.ok()?;
+    ensure!(started["spec"]["template"]["metadata"]["labels"][ELECTION] == "eu-report", "{started:#}");
+    Ok(())
+}
+
+#[test]
+fn two_variants_in_a_namespace_each_have_a_leader_behind_their_service() -> Result<()> {
+    let (team, mut replicas) = (Team::new()?, Vec::new());
+    for variant in ["test", "live"] {
+        let labels = format!("labels: [{{pairs: {{variant: {variant}}}, includeSelectors: true}}]");
+        team.kubectl("apply", &format!("{ON_A_LEASE}namePrefix: {variant}-\n{labels}"))?;
+        let pod = team.pods(&format!("variant={variant}"), 2)?.remove(0);
+        replicas.push((variant, team.start(&pod)?));
+    }
+    for (variant, replica) in &replicas {
+        replica.sidecar.wait_until_leading()?;
+        let service = format!("/api/v1/namespaces/{}/services/{variant}-web-leader", team.namespace);
+        let service = team.server.admin().get(&service)?.ok()?;
+        let election = service["spec"]["selector"][ELECTION].as_str().context("the Service selects an election")?;
+        team.has_the_label(election, replica.sidecar.identity())?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_standby_leads_when_the_application_of_the_leader_is_in_a_crash_loop() -> Result<()> {
+    let team = Team::new()?;
+    team.kubectl("apply", ON_A_LEASE)?;
+    let pods = team.pods("app=web", 2)?;
+    let leader = team.start(&pods[0])?;
+    leader.sidecar.wait_until_leading()?;
+    let standby = team.start(&pods[1])?;
+    let crash_loop = json!({"waiting": {"reason": "CrashLoopBackOff"}});
+    team.server.admin().write_container_state(&team.namespace, &pods[0], &crash_loop, 3)?;
+    standby.sidecar.wait_until_leading()?;
+    team.has_the_label("web", &pods[1])
+}
+
+#[test]
+fn fast_failover_with_only_a_failover_time_keeps_the_default_lease() -> Result<()> {
+    let team = Team::new()?;
+    let settings = format!("BELLWETHER_FAILOVER_TIME=3s, 'BELLWETHER_HEARTBEAT_PORT={}'", free_loopback_address()?);
+    let settings = format!("configMapGenerator: [{{name: web-bellwether, literals: [{settings}]}}]");
+    team.kubectl("apply", &format!("components: [components/lease, components/fast-failover]\n{settings}"))?;
+    let (admin, pod) = (team.server.admin(), &team.pods("app=web", 2)?[0]);
+    admin.run_pod(&team.namespace, pod, "127.0.0.1")?;
+    let leader = team.start(pod)?;
+    leader.sidecar.wait_until_leading()?;
+    let lease =
+        admin.get(&format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases/web-lock", team.namespace))?.ok()?;
+    ensure!(lease["spec"]["leaseDurationSeconds"] == 15, "{lease:#}");
+    Ok(())
+}
+
+/// Applies `before` with the released components, and `after` with today's. Returns the team, the old leader, and a new pod.
+fn upgrade(before: &str, after: &str) -> Result<Option<(Team, Replica, String)>> {
+    let team = Team::new()?;
+    if team.tools.shell(&format!("git cat-file -e {RELEASE}")).is_err() {
+        return Ok(None);
+    }
+    team.take_components(&format!("git archive {RELEASE}:manifests components"))?;
+    team.kubectl("apply", before)?;
+    let old = team.pods("app=web", 2)?;
+    let leader = team.start(&old[0])?;
+    leader.sidecar.wait_until_leading()?;
+    team.has_the_label("web", &old[0])?;
+
+    team.take_components("tar -c -C manifests components")?;
+    team.kubectl("apply", after)?;
+    let new = team.pods("app=web", 3)?.into_iter().find(|it| !old.contains(it)).context("no pod is new")?;
+    team.replacing_an_image_gets(&new, REFUSED)?;
+    Ok(Some((team, leader, new)))
+}
+
+#[test]
+fn an_upgrade_from_the_release_keeps_the_lock() -> Result<()> {
+    let (plain, prefixed) =
+        ("components: [components/lease, components/node-spread]\n", format!("{ON_A_LEASE}namePrefix: live-\n"));
+    for (before, after) in [(plain, plain), (&prefixed, &format!("{prefixed}{}", example("names")?))] {
+        let Some((team, mut old, pod)) = upgrade(before, after)? else { return skip(released::MISSING) };
+        let new = team.start(&pod)?;
+        new.sidecar.wait_for(|status, body| status == 503 && body["name"] == old.sidecar.identity())?;
+        let term = old.sidecar.wait_until_leading()?;
+        old.sidecar.signal(Signal::SIGTERM)?;
+        ensure!(new.sidecar.wait_until_leading()? > term, "{after}");
+        team.has_the_label("web", &pod)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn if_an_upgrade_renames_the_election_the_new_pods_wait_until_the_old_ones_have_gone() -> Result<()> {
+    let prefixed = format!("{ON_A_LEASE}namePrefix: live-\n");
+    let Some((team, old, pod)) = upgrade(&prefixed, &prefixed)? else { return skip(released::MISSING) };
+    let new = team.start(&pod)?;
+    wait_for("the new pod waits", || Ok(new.sidecar.status()?["not_leading_reason"] == "other_lock"))?;
+    let name = old.sidecar.identity().to_owned();
+    drop(old);
+    team.server.admin().delete_pod(&team.namespace, &name)?;
+    new.sidecar.wait_until_leading()?;
+    team.has_the_label("live-web", &pod)
 }

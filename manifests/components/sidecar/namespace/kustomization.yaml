@@ -15,11 +15,17 @@ patches:
     target: {group: apps, namespace: ".{1,6}|.{8,}|[^d].*|.[^e].*|..[^f].*|...[^a].*|....[^u].*|.....[^l].*|......[^t]"}
   # A replacement keeps the type of a field that exists. In a new field, a name such as 1234 would become a number.
   - patch: "- {op: add, path: /metadata/namespace, value: NONE}"
-    target: {name: WORKLOAD-.*}
+    target: {name: "WORKLOAD(-.*)?"}
 
 replacements:
   - source: {group: apps, fieldPath: bellwetherNamespace}
     targets:
+      - select: {group: bellwether.dev, kind: ConfigMap}
+        fieldPaths: [data.namespace]
+      - select: {kind: RoleBinding, namespace: NONE}
+        fieldPaths: ["metadata.labels.[bellwether.dev/namespace]"]
+      - select: {kind: ValidatingAdmissionPolicyBinding, namespace: NONE}
+        fieldPaths: ["spec.paramRef.selector.matchLabels.[bellwether.dev/namespace]"]
       - select: {namespace: NONE}
         fieldPaths: [metadata.namespace]
 
