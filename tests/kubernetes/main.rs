@@ -36,6 +36,7 @@ mod slow {
     mod library_workload;
     mod manifests;
     mod policy;
+    mod routes;
     mod warnings;
 }
 
