@@ -6,6 +6,7 @@ which the API server has in its cache anyway. The binding also names a service a
 
 import re
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -70,16 +71,18 @@ def policy_and_binding(of_chart: Any, resource: str) -> list[Any]:
             for kind, content in (("ValidatingAdmissionPolicy", spec), ("ValidatingAdmissionPolicyBinding", binding))]
 
 
-def write(root: Path) -> None:
+def write(root: Path) -> Iterator[str]:
+    """Yields what went wrong."""
     command = ["helm-4", "template", "policy", str(root / "charts/bellwether"), "--namespace=the-namespace", "--kube-version=1.30.0",
                f"--set={VALUES}", "--show-only=templates/admissionpolicy.yaml"]
     rendered = subprocess.run(command, capture_output=True, text=True, check=False)
     if rendered.returncode:
-        raise RuntimeError(rendered.stderr)
+        yield rendered.stderr
+        return
     policies = {policy["spec"]["matchConstraints"]["resourceRules"][0]["resources"][0]: policy
                 for policy in yaml.safe_load_all(rendered.stdout) if policy["kind"] == "ValidatingAdmissionPolicy"}
     for resource, component in (("pods", "sidecar"), ("leases", "lease")):
         text = yaml.safe_dump_all(policy_and_binding(policies[resource], resource), sort_keys=False, width=130)
         if left := re.findall(r"the-(?:account|election|lease|namespace)|admissionPolicy\.\w+", text):
-            raise RuntimeError(f"the policy for {resource} still has {left}: add them to WORDS in {__file__}")
+            yield f"the policy for {resource} still has {left}: add them to WORDS in {__file__}"
         (root / "manifests/components" / component / "policy/policy.yaml").write_text(HEADER + text)

@@ -81,7 +81,7 @@ def copy_sources(to: Path) -> Path:
 def generate(root: Path) -> Findings:
     chart_values.write(root)
     chart_monitoring.write(root)
-    component_policies.write(root)
+    yield from component_policies.write(root)
     yield from fails("scripts/render-manifests.sh", root)
 
 

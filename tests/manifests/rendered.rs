@@ -18,7 +18,8 @@ fn the_manifests_work_in_any_namespace() -> Result<()> {
                 ensure!(subject["namespace"].is_null(), "{file}: {subject}");
             }
             let kind = object["kind"].as_str().context("an object has no kind")?;
-            ensure!(!kind.starts_with("Cluster") && !kind.contains("Admission"), "{file}: {kind} has no namespace");
+            ensure!(!kind.starts_with("Cluster"), "{file}: {kind} has no namespace");
+            ensure!(object["spec"]["matchConstraints"]["namespaceSelector"].is_null(), "{file}: {object:#}");
         }
     }
     Ok(())

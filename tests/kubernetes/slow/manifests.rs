@@ -87,13 +87,11 @@ fn each_manifest_runs_in_a_restricted_namespace_and_only_the_sidecar_has_the_tok
     Ok(())
 }
 
-/// The variables that the kubelet would give to the pod's sidecar, and its flags under the names of their variables.
-pub fn settings_of(admin: &ApiClient, pod: &Value) -> Result<BTreeMap<String, String>> {
+/// The variables that the kubelet would give to this container of the pod, and its flags under the names of their variables.
+pub fn settings_of(admin: &ApiClient, pod: &Value, container: &Value) -> Result<BTreeMap<String, String>> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let (metadata, mut settings) = (&pod["metadata"], BTreeMap::new());
-    let sidecar =
-        pod["spec"]["initContainers"].as_array().and_then(|it| it.last()).context("the pod has no sidecar")?;
-    let list = |field: &str| sidecar[field].as_array().into_iter().flatten();
+    let list = |field: &str| container[field].as_array().into_iter().flatten();
     for source in list("envFrom") {
         let (namespace, name) = (text(&metadata["namespace"]), text(&source["configMapRef"]["name"]));
         let map = admin.get(&format!("/api/v1/namespaces/{namespace}/configmaps/{name}"))?.body;
@@ -191,7 +189,8 @@ impl Team {
     }
 
     fn settings(&self, pod: &str) -> Result<BTreeMap<String, String>> {
-        settings_of(self.server.admin(), &self.server.admin().pod_object(&self.namespace, pod)?)
+        let pod = self.server.admin().pod_object(&self.namespace, pod)?;
+        settings_of(self.server.admin(), &pod, &pod["spec"]["initContainers"][0])
     }
 
     fn start(&self, pod: &str) -> Result<Replica> {
@@ -287,25 +286,36 @@ fn a_namespace_admin_must_turn_the_policies_off() -> Result<()> {
 #[test]
 fn the_cron_job_may_write_only_the_leases_of_its_own_variant() -> Result<()> {
     let team = Team::new()?;
-    let folder = team.folder.path().display();
-    team.tools.shell(&format!("mkdir '{folder}/examples' && cp -R manifests/examples/cron-job '{folder}/examples'"))?;
-    let overlay = format!("{{namespace: {}, namePrefix: eu-, resources: [examples/cron-job]}}", team.namespace);
-    fs::write(team.folder.path().join("kustomization.yaml"), overlay)?;
+    let (admin, namespace, folder) = (team.server.admin(), &team.namespace, team.folder.path());
+    let overlay = format!("{{namespace: {namespace}, namePrefix: eu-, resources: [examples/cron-job]}}");
+    fs::write(folder.join("kustomization.yaml"), overlay)?;
+    let folder = folder.display();
     team.tools.shell(&format!(
-        "cd '{folder}' && kubectl apply --cache-dir cache -k . && kubectl create job now --from cronjob/eu-report --cache-dir cache -n {}",
-        team.namespace
+        "cp -R manifests/examples '{folder}' && cd '{folder}' && kubectl apply --cache-dir cache -k ."
     ))?;
-    team.server.admin().create_pod(&team.namespace, &PodOptions::new("report", "eu-report"))?;
-    let job = team.token_of("report")?;
-    let create = |election: &str| {
-        let labels = json!({ELECTION: election, "bellwether.dev/job": "report"});
-        team.create_lease(&job, &json!({"name": format!("{election}.once.report"), "labels": labels}))
-    };
-    wait_for_value("another variant's Lease is refused", || create("report"), |it| it.status == REFUSED)?;
-    create("eu-report")?.ok()?;
-    let started = team.server.admin().get(&format!("/apis/batch/v1/namespaces/{}/jobs/now", team.namespace))?.ok()?;
-    ensure!(started["spec"]["template"]["metadata"]["labels"][ELECTION] == "eu-report", "{started:#}");
-    Ok(())
+    admin.create_pod(namespace, &PodOptions::new("report", "eu-report"))?;
+    let (job, token) = (team.token_of("report")?, team.server.mount_token(namespace, "report")?);
+    let foreign = json!({"name": "report.once.report", "labels": {ELECTION: "report", "bellwether.dev/job": "report"}});
+    wait_for_value(
+        "another variant's Lease is refused",
+        || team.create_lease(&job, &foreign),
+        |it| it.status == REFUSED,
+    )?;
+
+    let cron_job = admin.get(&format!("/apis/batch/v1/namespaces/{namespace}/cronjobs/eu-report"))?.ok()?;
+    let mut pod = cron_job["spec"]["jobTemplate"]["spec"]["template"].clone();
+    pod["metadata"]["namespace"] = json!(namespace);
+    let container = &pod["spec"]["containers"][0];
+    let words = container["command"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let mut once = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    once.env_clear().envs(settings_of(admin, &pod, container)?).args(words.skip(1).take_while(|it| *it != "--"));
+    let output =
+        once.arg("--kubeconfig").arg(token.kubeconfig(team.server.address())?).args(["--", "/bin/true"]).output()?;
+    ensure!(output.status.success(), "{output:?}");
+    admin
+        .get(&format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/eu-report.once.report"))?
+        .ok()
+        .map(drop)
 }
 
 #[test]

@@ -19,13 +19,15 @@ const KUSTOMIZE: &str = "Kustomize";
 const PLAIN: &str = "the plain manifests";
 
 /// The route, the start of the facts in which it differs from the application chart, and why.
-const DIFFERENCES: [(&str, &str, &str); 5] = [
+const DIFFERENCES: [(&str, &str, &str); 6] = [
     (KUSTOMIZE, "BELLWETHER_LOG_", "The charts repeat the program's defaults, because they have values for them."),
     (KUSTOMIZE, "BELLWETHER_LABEL_", "The charts repeat the program's defaults, which their Service selects."),
     (KUSTOMIZE, "BELLWETHER_ELECTION_LABEL_KEY", "The charts repeat the program's default, which their policy names."),
     (KUSTOMIZE, "BELLWETHER_TERM_ANNOTATION_KEY", "The charts repeat the program's default, which their policy names."),
-    (PLAIN, "may create events.k8s.io", "x"),
+    (KUSTOMIZE, "may create events.k8s.io", EVENTS),
+    (PLAIN, "may create events.k8s.io", EVENTS),
 ];
+const EVENTS: &str = "The sidecar needs only the core group, and the role admin may not grant this one.";
 /// The starts of the settings that only name the store, the election or the pod.
 const NAMES: [&str; 7] =
     ["ETCD_", "LEASE_NAME", "NAMESPACE", "POD_NAMESPACE", "POD_ELECTION", "POD_REVISION", "TRIAL_ETCD"];
@@ -116,19 +118,19 @@ fn facts(server: &ApiServer, pod: &Value, store: &str) -> Result<BTreeSet<String
     ] {
         facts.insert(format!("a patch of {metadata} gets {}", patch(&metadata)?.status));
     }
+    let container = pod["spec"]["initContainers"].as_array().and_then(|it| it.last()).context("no sidecar")?;
     let is_name = |name: &str| name == "ELECTION" || NAMES.iter().any(|start| name.starts_with(start));
-    for (variable, value) in settings_of(server.admin(), pod)? {
+    for (variable, value) in settings_of(server.admin(), pod, container)? {
         if variable.strip_prefix("BELLWETHER_").is_some_and(|name| !is_name(name)) {
             facts.insert(format!("{variable}={value}"));
         }
     }
-    let container = pod["spec"]["initContainers"].as_array().and_then(|it| it.last()).context("no sidecar")?;
     facts.extend(["livenessProbe", "readinessProbe"].map(|probe| format!("{probe} {}", container[probe])));
     facts.insert(format!("grace period {}", pod["spec"]["terminationGracePeriodSeconds"]));
     Ok(facts)
 }
 
-/// On its own server, because injection needs a feature gate, and the policies of the plain manifests apply to every namespace.
+/// On its own server, because injection needs a feature gate.
 #[test]
 fn every_route_gives_the_sidecar_the_same_but_for_stated_reasons() -> Result<()> {
     let server = ApiServer::start_with(&[
@@ -138,7 +140,6 @@ fn every_route_gives_the_sidecar_the_same_but_for_stated_reasons() -> Result<()>
     let (mut unexplained, mut unused) = (Vec::new(), BTreeSet::from(DIFFERENCES));
     for store in ["etcd", "lease"] {
         let mut of_route = BTreeMap::new();
-        // The plain manifests come last, so that their policies cannot stand in for those of another route.
         for route in [CHART, LIBRARY, INJECTION, KUSTOMIZE, PLAIN] {
             let found = install(&server, route, store).and_then(|pod| facts(&server, &pod, store));
             of_route.insert(route, found.with_context(|| format!("{route} with {store}"))?);
@@ -154,8 +155,6 @@ fn every_route_gives_the_sidecar_the_same_but_for_stated_reasons() -> Result<()>
                 }
             }
         }
-        let policies = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings";
-        server.admin().delete(policies)?.ok()?;
     }
     ensure!(unexplained.is_empty() && unused.is_empty(), "{unexplained:#?}\nNo longer different: {unused:#?}");
     Ok(())

@@ -47,6 +47,8 @@ spec:
     expression: 'has(object.metadata.annotations) ? object.metadata.annotations : {}'
   - name: costKeys
     expression: '[''controller.kubernetes.io/pod-deletion-cost'', ''bellwether.dev/deletion-cost'']'
+  - name: openShiftKeys
+    expression: '[''openshift.io/scc'', ''security.openshift.io/validated-scc-subject-type'']'
   - name: advice
     expression: '''If another admission rule sets it, add the key to the variable allowedKeys of this policy'''
   - name: changedLabels
@@ -59,7 +61,8 @@ spec:
     expression: variables.changedLabels.filter(key, !(key in ['bellwether.dev/role', 'bellwether.dev/election', 'bellwether.dev/lock']
       || key in variables.allowedKeys))
   - name: refusedAnnotations
-    expression: variables.changedAnnotations.filter(key, !(key == 'bellwether.dev/term' || key in variables.costKeys || key in variables.allowedKeys))
+    expression: variables.changedAnnotations.filter(key, !(key == 'bellwether.dev/term' || key in variables.costKeys || key in variables.allowedKeys
+      || key in variables.openShiftKeys))
   - name: costWasAbsentOrOwn
     expression: '!(''controller.kubernetes.io/pod-deletion-cost'' in variables.annotationsBefore) || (''bellwether.dev/deletion-cost''
       in variables.annotationsBefore && variables.annotationsBefore[''bellwether.dev/deletion-cost''] == variables.annotationsBefore[''controller.kubernetes.io/pod-deletion-cost'']
