@@ -29,7 +29,7 @@ fill_release() {
       --config 'profile.dev.package."*".debug-assertions=false' --config 'profile.dev.package."*".overflow-checks=false' \
       --config profile.dev.package.bellwether-core.debug=false \
       --manifest-path "$source/Cargo.toml" --target-dir "$target" || return 1
-  mv "$target/debug/examples/released" "$folder/bellwether" && mv "$source"/{charts,clients} "$folder" && rm -rf "$source" &&
+  mv "$target/debug/examples/released" "$folder/bellwether" && mv "$source"/{charts,clients,manifests} "$folder" && rm -rf "$source" &&
     git -C "$root" archive "$actors" tests/clients/actors | tar -x -C "$folder"
 }
 

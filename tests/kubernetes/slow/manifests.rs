@@ -27,8 +27,6 @@ pub const WORKLOAD: &str = "\
   template: {metadata: {labels: {app: web}}, spec: {serviceAccountName: web, containers: [{name: app, image: app}]}}}}
 ---
 {apiVersion: v1, kind: ServiceAccount, metadata: {name: web}}";
-/// 0.6.0.
-const RELEASE: &str = "4c098b97";
 const ON_A_LEASE: &str = "components: [components/lease]\n";
 
 /// Runs `kubectl apply` with `--filename` or `--kustomize`, as the files themselves describe it. Runs it twice: the
@@ -135,14 +133,14 @@ impl Team {
         fs::write(folder.path().join("web.yaml"), WORKLOAD)?;
         let namespace = server.admin().create_namespace("components", PodSecurity::Privileged)?;
         let team = Self { server, tools: Helm::new(4, server)?, namespace, folder };
-        team.take_components("tar -c -C manifests components")?;
+        team.take_components(Path::new("."))?;
         Ok(team)
     }
 
-    /// Replaces the components with those from this command's archive.
-    fn take_components(&self, archive: &str) -> Result<()> {
-        let folder = self.folder.path().display();
-        self.tools.shell(&format!("rm -rf '{folder}/components' && {archive} | tar -x -C '{folder}'")).map(drop)
+    /// Replaces the components with those of this checkout or release.
+    fn take_components(&self, root: &Path) -> Result<()> {
+        let (from, to) = (root.display(), self.folder.path().display());
+        self.tools.shell(&format!("rm -rf '{to}/components' && cp -R '{from}/manifests/components' '{to}'")).map(drop)
     }
 
     fn kubectl(&self, verb: &str, kustomization: &str) -> Result<()> {
@@ -369,18 +367,16 @@ fn fast_failover_with_only_a_failover_time_keeps_the_default_lease() -> Result<(
 
 /// Applies `before` with the released components, and `after` with today's. Returns the team, the old leader, and a new pod.
 fn upgrade(before: &str, after: &str) -> Result<Option<(Team, Replica, String)>> {
+    let Some(released) = released::folder() else { return Ok(None) };
     let team = Team::new()?;
-    if team.tools.shell(&format!("git cat-file -e {RELEASE}")).is_err() {
-        return Ok(None);
-    }
-    team.take_components(&format!("git archive {RELEASE}:manifests components"))?;
+    team.take_components(&released)?;
     team.kubectl("apply", before)?;
     let old = team.pods("app=web", 2)?;
     let leader = team.start(&old[0])?;
     leader.sidecar.wait_until_leading()?;
     team.has_the_label("web", &old[0])?;
 
-    team.take_components("tar -c -C manifests components")?;
+    team.take_components(Path::new("."))?;
     team.kubectl("apply", after)?;
     let new = team.pods("app=web", 3)?.into_iter().find(|it| !old.contains(it)).context("no pod is new")?;
     team.replacing_an_image_gets(&new, REFUSED)?;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 /// Why a test that needs the release is skipped.
 pub const MISSING: &str = "an earlier release could not be built; a clone needs the whole history for that";
 
-/// The folder with the latest release's program, its charts, and its client packages with their actors.
+/// The folder with the latest release's program, its charts and manifests, and its client packages with their actors.
 #[must_use]
 pub fn folder() -> Option<PathBuf> {
     env::var_os("BELLWETHER_RELEASED").map(PathBuf::from)

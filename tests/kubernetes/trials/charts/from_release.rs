@@ -188,14 +188,11 @@ spec:
 
     #[test]
     fn the_plain_manifests_keep_their_lock() -> Result<()> {
-        if released::folder().is_none() {
-            return skip(released::MISSING);
-        }
+        let Some(released) = released::folder() else { return skip(released::MISSING) };
         for file in ["external-etcd", "lease", "exec", "trial"] {
             let installation = Installation::new(ApiServer::shared()?, 4)?;
-            let (file, old) = (format!("manifests/{file}.yaml"), NamedTempFile::new()?);
-            fs::write(&old, installation.helm.shell(&format!("git show 4c098b97:{file}"))?)?;
-            installation.kubectl(&format!("apply --filename {}", old.path().display()))?;
+            let file = format!("manifests/{file}.yaml");
+            installation.kubectl(&format!("apply --filename {}", released.join(&file).display()))?;
             let lock = installation.lock()?;
             let apply = || installation.kubectl(&format!("apply --filename {file}"));
             let applied = apply();
