@@ -150,7 +150,7 @@ impl LabelReporter {
             }
             ApiCode::Rejected if matches!(fault.operation, ApiOperation::DeletionCost | ApiOperation::LockLabel) => {
                 let why = "because the API server refuses the change; if an admission policy is the cause, update the \
-                           policy: upgrade the chart, or apply manifests/policy.yaml of this version; the role label \
+                           policy: upgrade the chart, or apply the manifests of this version; the role label \
                            is not affected, and this sidecar tries again later";
                 warn!(operation, code, error = fault.message, "{what}, {why}");
                 return;
