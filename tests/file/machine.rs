@@ -180,16 +180,36 @@ fn the_record_of_a_job_in_the_default_folder_survives_a_reboot_until_it_is_forgo
     Ok(())
 }
 
+const SMALL_DISK: &str = "mount -t tmpfs -o size=64k none /var/tmp";
+const FILL_DISK: &str = "cat /dev/zero >/var/tmp/full 2>/dev/null || true";
+
 #[test]
-fn no_job_starts_if_other_users_control_the_copies_of_the_records() -> Result<()> {
+fn a_job_whose_record_can_get_no_copy_is_refused_without_using_up_its_run() -> Result<()> {
+    for (fault, cause) in [
+        ("mkdir -p -m 777 /var/tmp/bellwether-0".to_owned(), "can be written by other users"),
+        (format!("mkdir -p -m 700 /var/tmp/bellwether-0; {FILL_DISK}"), "No space left"),
+    ] {
+        let election = Election::new()?;
+        let cron = program(&election, "cron", "tmp", &format!("{SMALL_DISK}; {fault}"))?;
+        let names_cause = |said: &str| said.contains("/var/tmp/bellwether-0") && said.contains(cause);
+        let (code, said) = daily_job(&cron, "report", &["--wait", "1s"])?;
+        assert!(code == Some(75) && names_cause(&said) && !said.contains("ran\n"), "{said}");
+        let (code, said) = run(&cron, &[&["check"][..], &DEFAULT_FOLDER].concat())?;
+        assert!(code == Some(0) && names_cause(&said), "{code:?}: {said}");
+        assert!(runs(&program(&election, "cron", "tmp", "")?, "report")?, "{cause}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_run_ends_as_usual_if_the_disk_of_the_copies_fills_up_meanwhile() -> Result<()> {
     let election = Election::new()?;
-    let cron = program(&election, "cron", "tmp", "mkdir -p -m 777 /var/tmp/bellwether-0")?;
-    let (code, said) = daily_job(&cron, "report", &["--wait", "1s"])?;
-    let names_cause =
-        said.contains("--lock-dir") && said.contains("/var/tmp/bellwether-0 can be written by other users");
-    assert!(code == Some(75) && names_cause && !said.contains("ran\n"), "{said}");
-    fs::remove_dir(election.path("var/tmp/bellwether-0"))?;
-    assert!(runs(&program(&election, "cron", "tmp", "")?, "report")?, "the refusal has not used up the run");
+    let cron = program(&election, "cron", "tmp", SMALL_DISK)?;
+    let job = [&["once", "report", "--every", "1d"][..], &DEFAULT_FOLDER, &["--", "/bin/sh", "-c", FILL_DISK]];
+    let (code, said) = run(&cron, &job.concat())?;
+    assert_eq!(code, Some(0), "{said}");
+    let (_, said) = daily_job(&program(&election, "cron", "tmp", "")?, "report", &[])?;
+    assert!(said.contains("was not started") && said.contains("with exit code 0"), "{said}");
     Ok(())
 }
 

@@ -22,6 +22,9 @@ pub(super) async fn access(location: &Arc<Location>, request: &CheckRequest) -> 
     let tries = move || {
         let mut found = Findings::default();
         try_folder(&of_thread, &mut found);
+        if let Some(copies) = &of_thread.copies {
+            try_copies(copies, &mut found);
+        }
         found
     };
     timeout(request.timeout, Threads::new().run(tries)).await.unwrap_or_else(|_elapsed| {
@@ -29,6 +32,15 @@ pub(super) async fn access(location: &Arc<Location>, request: &CheckRequest) -> 
         found.fail(Topic::Write, no_answer(&location.path, request.timeout));
         found
     })
+}
+
+/// A fault is only a warning, because an election without jobs needs no copies.
+fn try_copies(copies: &Location, found: &mut Findings) {
+    let mut of_copies = Findings::default();
+    try_folder(copies, &mut of_copies);
+    if let Some(fault) = of_copies.first_failure() {
+        found.warn(Topic::Write, format!("no scheduled job can start, because its record would have no copy: {fault}"));
+    }
 }
 
 fn try_folder(location: &Location, found: &mut Findings) -> Option<()> {
@@ -49,7 +61,7 @@ fn try_folder(location: &Location, found: &mut Findings) -> Option<()> {
     Some(())
 }
 
-fn try_write(folder: &Folder<'_>, record: &str) -> io::Result<()> {
+pub(super) fn try_write(folder: &Folder<'_>, record: &str) -> io::Result<()> {
     // No watch reacts to this name. It is removed before the write, which can hang or fail.
     let name = draft_of("check");
     let mut file = folder.create(&name)?;

@@ -64,7 +64,7 @@ impl Location {
     }
 
     /// It follows neither `TMPDIR` nor `HOME`, because a shell and a cron job must agree on it.
-    pub(super) fn default_for(names: Names) -> Self {
+    pub(super) fn default_for(names: &Names) -> Self {
         let mounts = Mounts::read();
         let origin = if mounts.have_private_tmp() { Origin::PrivateTmp } else { Origin::Default };
         let below = |parent: &str, copies| Self {

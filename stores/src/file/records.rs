@@ -1,20 +1,23 @@
 //! Records by name, one file for each. A write waits for the disk: a run that a power cut erased would be repeated.
 //!
 //! A reboot may empty the default folder, so each record there has a copy in a second folder. Only the record decides
-//! which of two writes wins. The copy follows it before a call returns, and takes its place when it is missing.
+//! which of two writes wins. The copy follows it before a call returns, and takes its place when it is missing. No run
+//! begins unless a copy can be written. A later failure of the copy fails no call, because the record has changed by then.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::Deserialize;
+use tracing::warn;
 
+use super::check::try_write;
 use super::fault::FolderFault;
 use super::folder::Folder;
 use super::location::Location;
 use super::names::Names;
 use super::replace::{Survives, remove, replace};
 use super::threads::Threads;
-use crate::contract::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall};
+use crate::contract::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, WritePurpose};
 use crate::ids::Revision;
 use crate::once::JobName;
 use crate::random::random;
@@ -57,7 +60,10 @@ impl Records for RecordFiles {
     fn read<'a>(&'a self, name: &'a JobName) -> StoreCall<'a, Lookup<Vec<u8>>> {
         let file = self.location.names.job(name);
         self.in_folder(move |folder, location| {
-            Ok(Lookup::on_only_server(read_with_copy(folder, location, &file)?.map(stored)))
+            // Without the record, only the copy could show that the job has run.
+            let record =
+                read_with_copy(folder, location, &file).or_else(|fault| folder.read(&file)?.map(Some).ok_or(fault));
+            Ok(Lookup::on_only_server(record?.map(stored)))
         })
     }
 
@@ -71,13 +77,17 @@ impl Records for RecordFiles {
 
     fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
         let (file, last) = (self.location.names.job(name), write.unchanged.version.clone());
-        let new = content_of(&write.content, random()).into_bytes();
+        let (new, purpose) = (content_of(&write.content, random()).into_bytes(), write.purpose);
         self.in_folder(move |folder, location| {
+            if let Some(copies) = location.copies.as_ref().filter(|_| purpose != WritePurpose::Update) {
+                let copies = copies.open()?;
+                try_write(&copies, &file).map_err(|error| copies.not_writable(&error))?;
+            }
             let old = folder.read(&file)?;
             let is_written = old.as_deref().map(version_of) == last
                 && replace(folder, &file, old.as_deref(), &new, Survives::PowerCut)?;
-            if is_written && location.copies.is_some() {
-                read_with_copy(folder, location, &file)?;
+            if is_written && let Err(fault) = read_with_copy(folder, location, &file) {
+                warn!(%fault, "a job's record has no current copy, so a reboot could lose its last change");
             }
             Ok(is_written.then(|| version_of(&new)))
         })

@@ -34,7 +34,7 @@ impl StoreSettings for FileFlags {
         let location = match given {
             // Each spelling of a path must give the same text, because the state folder compares it.
             Some(path) => Location::given(Path::new(&path).components().collect::<PathBuf>(), Names::of(election)),
-            None => Location::default_for(Names::of(election)),
+            None => Location::default_for(&Names::of(election)),
         };
         self.warn_of_container(&location.path, faults);
         Some(Arc::new(ConfiguredFiles::new(election.clone(), location)))
