@@ -72,6 +72,18 @@ fn the_same_line_in_two_zones_runs_once_and_says_why() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_machine_in_a_later_zone_repeats_a_failed_run_if_it_was_told_to() -> Result<()> {
+    let fixture = OnceFixture::new()?;
+    let job = |zone, more: &[&str], script| daily(zone, more, |arguments| fixture.crontab("a", arguments, script));
+    ensure!(finish(job("UTC", &["--retry-failed"], "exit 1"))?.0 == 1);
+    for (more, has_run) in [(&[][..], false), (&["--retry-failed"], true), (&["--retry-failed"], false)] {
+        let (_, out, said) = finish(job("Etc/GMT+1", more, "echo ran"))?;
+        ensure!((out == "ran\n") == has_run, "{more:?}: {out}{said}");
+    }
+    Ok(())
+}
+
 /// An image links `/etc/localtime` to its zone, so a mount there lands on the file of that zone.
 #[test]
 fn a_zone_keeps_its_rules_when_those_of_the_host_are_mounted_over_it() -> Result<()> {

@@ -154,9 +154,7 @@ impl Question<'_> {
             return StartVerdict::Unknown(UnknownStartReason::InFuture);
         }
         match order {
-            Ordering::Greater if !ask.again && self.follows_other_schedule() => {
-                StartVerdict::NotYours(RefusalReason::OtherSchedule)
-            }
+            Ordering::Greater if !ask.again && self.follows_other_schedule() => self.same_time_elsewhere(),
             Ordering::Greater => self.next_time(),
             // The request has waited too long.
             Ordering::Less => StartVerdict::NotYours(RefusalReason::Passed),
@@ -236,6 +234,19 @@ impl Question<'_> {
             StartVerdict::Begin(last.taken_over(me, ask, now))
         } else {
             self.refuse(RefusalReason::Taken, trouble)
+        }
+    }
+
+    /// Decides about a time of another schedule that stands for the last run. It runs only to retry or take over that run.
+    fn same_time_elsewhere(&self) -> StartVerdict {
+        match self.same_time() {
+            StartVerdict::Begin(_) => self.next_time(),
+            waits @ StartVerdict::NotYours(RefusalReason::TakenForNow(_)) => waits,
+            StartVerdict::Continue(_)
+            | StartVerdict::Yours
+            | StartVerdict::NotYours(_)
+            | StartVerdict::Report(..)
+            | StartVerdict::Unknown(_) => StartVerdict::NotYours(RefusalReason::OtherSchedule),
         }
     }
 
