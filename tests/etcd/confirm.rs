@@ -70,6 +70,18 @@ async fn a_confirm_shows_the_lock_under_both_alarms() -> Result<()> {
 }
 
 #[tokio::test]
+async fn the_record_of_a_job_is_read_through_raft() -> Result<()> {
+    let etcd = server().await?;
+    let program = Program::new(etcd.endpoints());
+    let once = || program.start("once", &["report", "--every", "1d", "--", "true"])?.wait_exit();
+    ensure!(once()?.success());
+    let (length, revision) = (log_length(&etcd).await?, etcd.revision().await?);
+    ensure!(once()?.success() && etcd.revision().await? == revision, "the second start is skipped");
+    ensure!(log_length(&etcd).await? > length);
+    Ok(())
+}
+
+#[tokio::test]
 async fn the_session_of_a_named_lock_is_confirmed_through_raft() -> Result<()> {
     let etcd = server().await?;
     let arguments = ["name", "--lease-ttl", "6s", "--", "sleep", "600"];

@@ -10,12 +10,12 @@ use tokio::sync::mpsc;
 
 use super::EtcdConfig;
 use super::channel::Channel;
-use super::confirm::MemberReports;
 use super::connect::Dialler;
 use super::credentials::Credentials;
 use super::endpoint::Endpoint;
 use super::error::EtcdError;
 use super::login::{LOGIN_LIMIT, Login};
+use super::members::MemberReports;
 use super::task_report::{ConnectionListener, TaskReport};
 use crate::ids::EndpointId;
 

@@ -1,27 +1,16 @@
-//! Confirms a keep-alive, or the loss of a named lock, with a transaction that is never stale.
+//! Confirms a keep-alive, the loss of a named lock or the state of a job with a transaction that is never stale.
 //!
 //! A linearizable read is not enough. Before 3.4.42, 3.5.28 and 3.6.9, delayed messages of *any* member can make a
 //! former leader of etcd serve one from its old state (etcd issue 20418). So the transaction goes through raft, where it
 //! adds a log entry but no revision. That costs a write to etcd's disks, so it is left out if all members have the fix.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::Duration;
-
 use etcd_client::{Client, GetOptions, GetResponse, Txn, TxnOp, TxnOpResponse};
 
-use super::connection::Connection;
 use super::error::{from_client_error, missing_in_response};
 use super::keys::header;
 use super::session::Session;
-use super::version::has_fresh_reads;
-use crate::clock;
 use crate::election::etcd::{CallError, CallErrorKind, Header};
-use crate::ids::MemberId;
 use crate::protections::Sabotage;
-use crate::time::Instant;
-
-/// How long the result of a probe counts. The election probes each endpoint every 30 s, and a response may take 10 s.
-const REPORT_VALIDITY: Duration = Duration::from_secs(45);
 
 /// How etcd serves a transaction that only reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,79 +62,4 @@ where
         }
     }
     read(ReadPath::ReadIndex).await
-}
-
-/// What a member has said of itself and of its cluster.
-pub(super) struct MemberReport {
-    pub(super) id: MemberId,
-    pub(super) version: String,
-    pub(super) members: Vec<MemberId>,
-}
-
-/// The last report on each open connection.
-#[derive(Default)]
-pub(super) struct MemberReports(Mutex<Vec<ReceivedReport>>);
-
-struct ReceivedReport {
-    report: MemberReport,
-    /// A member gets another version only in a restart, which closes the connection.
-    connection: Weak<Connection>,
-    at: Instant,
-}
-
-impl ReceivedReport {
-    fn is_current(&self, now: Instant) -> bool {
-        now.since(self.at) < REPORT_VALIDITY && self.connection.upgrade().is_some_and(|it| !it.is_closed())
-    }
-}
-
-impl MemberReports {
-    pub(super) fn note(&self, connection: &Arc<Connection>, report: MemberReport) {
-        let (connection, now) = (Arc::downgrade(connection), clock::now().boot);
-        let mut received = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        received.retain(|it| it.is_current(now) && !it.connection.ptr_eq(&connection));
-        received.push(ReceivedReport { report, connection, at: now });
-    }
-
-    fn all_have_fresh_reads(&self) -> bool {
-        let (received, now) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), clock::now().boot);
-        let current: Vec<_> = received.iter().filter(|it| it.is_current(now)).map(|it| &it.report).collect();
-        show_fresh_reads(&current)
-    }
-}
-
-/// Whether every member that a report lists has reported a version with the fix itself.
-fn show_fresh_reads(reports: &[&MemberReport]) -> bool {
-    let has_reported = |id: &MemberId| reports.iter().any(|report| report.id == *id);
-    !reports.is_empty() && reports.iter().all(|it| has_fresh_reads(&it.version) && it.members.iter().all(has_reported))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const FIXED: &str = "3.5.32";
-
-    fn is_shown(reports: &[(u64, &str, &[u64])]) -> bool {
-        let report = |(id, version, members): &(u64, &str, &[u64])| MemberReport {
-            id: MemberId(*id),
-            version: (*version).to_owned(),
-            members: members.iter().copied().map(MemberId).collect(),
-        };
-        let reports: Vec<_> = reports.iter().map(report).collect();
-        show_fresh_reads(&reports.iter().collect::<Vec<_>>())
-    }
-
-    #[test]
-    fn reads_count_only_if_every_member_has_reported_a_version_with_the_fix() {
-        assert!(is_shown(&[(1, FIXED, &[1])]));
-        assert!(is_shown(&[(1, FIXED, &[1, 2]), (2, "3.6.12", &[1, 2])]));
-        assert!(!is_shown(&[]));
-        assert!(!is_shown(&[(1, "unknown", &[1])]));
-        assert!(!is_shown(&[(1, FIXED, &[1, 2]), (2, "3.5.27", &[1, 2])]));
-        // Two endpoints reach the same member, as behind a load balancer.
-        assert!(!is_shown(&[(1, FIXED, &[1, 2]), (1, FIXED, &[1, 2])]));
-        // Only one member knows of a new one so far.
-        assert!(!is_shown(&[(1, FIXED, &[1, 2]), (2, FIXED, &[1, 2, 3])]));
-    }
 }

@@ -8,9 +8,9 @@ use bellwether_core::response_time::{ResponseTime, response_limit};
 use tokio::time::{sleep, timeout};
 
 use super::channel::Channel;
-use super::confirm::MemberReports;
 use super::error::{call_error, connection_replaced, login_pending, no_response};
 use super::login::Login;
+use super::members::MemberReports;
 use super::second_tries::{SecondTries, is_out_of_order};
 use super::session::Session;
 use crate::election::etcd::{CallError, CallErrorKind};

@@ -20,6 +20,7 @@ mod keep_alive;
 mod keys;
 mod lock;
 mod login;
+mod members;
 mod observed_stream;
 mod one_store;
 mod pool;

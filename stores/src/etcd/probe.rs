@@ -6,11 +6,11 @@ use futures_util::FutureExt as _;
 use hyper::StatusCode;
 use serde::Deserialize;
 
-use super::confirm::MemberReport;
 use super::endpoint::Endpoint;
 use super::error::{from_client_error, unsupported};
 use super::keep_alive;
 use super::keys::header;
+use super::members::MemberReport;
 use super::pool::ATTEMPT_TIMEOUT;
 use super::session::Session;
 use super::version::advise_on_version;

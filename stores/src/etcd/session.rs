@@ -11,10 +11,10 @@ use tonic::body::Body;
 use tower::service_fn;
 
 use super::channel::Channel;
-use super::confirm::MemberReports;
 use super::connection::{Connection, PING_ATTEMPT_TIMEOUT, Service, client_of};
 use super::error::{TransportFailure, call_error};
 use super::login::LoginAttempt;
+use super::members::MemberReports;
 use super::second_tries::SecondTries;
 use crate::election::etcd::{CallError, CallErrorKind};
 

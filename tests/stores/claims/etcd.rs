@@ -1,4 +1,4 @@
-//! What only etcd has: several endpoints.
+//! What only etcd has: several endpoints, and reads that can be stale.
 
 use anyhow::{Context as _, Result, ensure};
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive};
@@ -6,7 +6,7 @@ use bellwether_core::locks::{Answer, Operation, SessionId};
 use support::Proxy;
 use support::etcd::{EtcdOptions, EtcdServer};
 
-use super::Client;
+use super::{Client, slot};
 
 /// A paused leader of etcd also silences the members that have forwarded a call to it.
 #[tokio::test]
@@ -21,4 +21,19 @@ async fn a_session_in_etcd_is_renewed_through_any_endpoint_that_answers() -> Res
         ensure!(matches!(client.call(operation).await?, Answer::Alive(_)));
     }
     client.call(Operation::ListOwn(SessionId(1))).await.context("other calls stay with a silent endpoint").map(drop)
+}
+
+#[tokio::test]
+async fn only_the_holder_of_a_lock_reads_it_through_raft() -> Result<()> {
+    let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
+    let client = Client::with(&["--etcd-endpoints", &etcd.endpoint()], "test", 1).await?;
+    let (lock, mut operator) = (slot("migrate", 0), etcd_client::Client::connect([etcd.endpoint()], None).await?);
+    client.claim(&lock).await?;
+    for holds in [false, true] {
+        let length = operator.status().await?.raft_index();
+        let read = Operation::Read { name: lock.name.clone(), slots: 0..1, waits: false, holds };
+        ensure!(client.claims(read).await?.len() == 1);
+        ensure!((operator.status().await?.raft_index() > length) == holds, "{holds}");
+    }
+    Ok(())
 }

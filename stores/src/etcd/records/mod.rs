@@ -6,11 +6,13 @@ use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
 
 use self::layouts::{LayoutCheck, check_layout};
 use super::cluster::Cluster;
-use super::error::store_error;
+use super::confirm::{ReadPath, confirm};
+use super::error::{from_client_error, store_error};
 use super::keys::header;
 use super::one_store::{foreign_endpoint, two_stores, write_mark};
-use super::pool::{Endpoints, Pool, call_at};
+use super::pool::{ATTEMPT_TIMEOUT, Endpoints, Pool, call_at};
 use super::probe::check_version;
+use super::session::Session;
 use crate::contract::{
     ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError, WritePurpose,
 };
@@ -37,13 +39,24 @@ impl std::fmt::Debug for RecordKeys {
 impl Records for RecordKeys {
     fn read<'a>(&'a self, name: &'a JobName) -> StoreCall<'a, Lookup<Vec<u8>>> {
         Box::pin(async move {
-            let found = self.call(|mut client| async move { client.get(self.key(name), None).await }).await?;
+            // A stale record would hide a run from the process that has to renew or end it.
+            let read = |session: Session| async move {
+                let client = session.client().await?;
+                let get = |path: ReadPath| {
+                    let mut client = client.clone();
+                    async move { path.get(&mut client, self.key(name).into_bytes(), GetOptions::new()).await }
+                };
+                confirm(&session, get).await
+            };
+            let (_, found) = self.call(read).await?;
             Ok(Lookup::on_only_server(found.kvs().first().map(stored)))
         })
     }
 
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>> {
-        Box::pin(self.call(|client| list(client, &self.prefix)))
+        Box::pin(self.call(move |session| async move {
+            list(session.client().await?, &self.prefix).await.map_err(|error| from_client_error(&error))
+        }))
     }
 
     fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
@@ -91,7 +104,8 @@ impl RecordKeys {
         change: TxnOp,
     ) -> Result<Option<Version>, StoreError> {
         let txn = &Txn::new().when(conditions).and_then([change]);
-        let done = self.call_once(known, |mut client| async move { client.txn(txn.clone()).await }).await?;
+        let done = call_at(known.in_use(), |mut client| async move { client.txn(txn.clone()).await }).await;
+        let done = self.check_result(known, done).await?;
         let at = header(done.header()).map_err(|error| store_error(&error, &self.prefix))?.revision;
         Ok(done.succeeded().then(|| Version::numbered(at)))
     }
@@ -124,14 +138,15 @@ impl RecordKeys {
     }
 
     /// Makes a call that changes nothing, to one endpoint after another until one answers.
-    async fn call<T, Answer>(&self, call: impl Fn(Client) -> Answer) -> Result<T, StoreError>
+    async fn call<T, Answer>(&self, call: impl Fn(Session) -> Answer) -> Result<T, StoreError>
     where
-        Answer: Future<Output = Result<T, etcd_client::Error>>,
+        Answer: Future<Output = Result<T, CallError>>,
     {
         // One attempt more than there are endpoints: the first one fails if its connection or its files are outdated.
         let mut last = None;
         for _ in 0..=self.pool.size() {
-            match self.call_once(&self.pool.endpoints().await?, &call).await {
+            let known = self.pool.endpoints().await?;
+            match self.check_result(&known, known.in_use().call(ATTEMPT_TIMEOUT, &call).await).await {
                 Ok(answer) => return Ok(answer),
                 Err(fault) => last = Some(fault),
             }
@@ -139,14 +154,7 @@ impl RecordKeys {
         Err(last.expect("there was an attempt"))
     }
 
-    /// Makes a call to the endpoint that answered last. If it fails, the next call goes to the next endpoint.
-    async fn call_once<T, Answer>(&self, known: &Endpoints, call: impl Fn(Client) -> Answer) -> Result<T, StoreError>
-    where
-        Answer: Future<Output = Result<T, etcd_client::Error>>,
-    {
-        self.check_result(known, call_at(known.in_use(), call).await).await
-    }
-
+    /// After a failure, the next call goes to the next endpoint.
     async fn check_result<T>(&self, known: &Endpoints, result: Result<T, CallError>) -> Result<T, StoreError> {
         if let Err(error) = &result {
             self.pool.handle_failure(known, error).await;
