@@ -74,8 +74,7 @@ mod tests {
     #[test]
     fn no_known_variable_is_a_near_miss_of_one_that_decides_the_lock() {
         let all = VariableNames::of(known(&crate::cli::command()));
-        let deciding =
-            "election namespace lock lock-key lease-name lock-dir etcd-endpoints postgres-url kubeconfig from api";
+        let deciding = "election namespace lock lock-key lease-name lock-dir etcd-endpoints postgres-url kubeconfig from api epoch";
         for flag in deciding.split(' ') {
             assert_eq!(all.like(PREFIX, flag).collect::<Vec<_>>(), [crate::input::variable(flag)]);
         }

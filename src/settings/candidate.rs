@@ -34,6 +34,7 @@ pub(super) fn parse_candidate(
     faults: &mut Faults,
 ) -> Option<CandidateConfig> {
     let identity = faults.read_or_host_name(&flags.identity, &environment.host_name);
+    faults.refuse_near_misses(&flags.epoch, &[], &environment.store.variables);
     let epoch = faults.read_or(&flags.epoch, Epoch(0));
     let pod_revision = faults.read_or(&flags.pod_revision, None);
     Some(CandidateConfig { identity: identity?, epoch: epoch?, pod_revision: pod_revision? })

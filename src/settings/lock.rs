@@ -114,6 +114,7 @@ impl LockConfig {
                 .refuse_if_typed(&flags.conflict_exit_code, "has no effect without --wait; add for example --wait 0s");
         }
         let timings = parse_timings_of_command(&flags.lease_ttl, StopTime::NoWork, environment, &mut faults);
+        faults.refuse_near_misses(&flags.epoch, &[], &environment.store.variables);
         // The epoch of a parent's term may be that of another election.
         let epoch = if environment.has_term && !flags.epoch.is_typed() { Ok(None) } else { faults.read(&flags.epoch) };
         if command.is_empty() {

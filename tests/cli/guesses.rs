@@ -75,6 +75,7 @@ fn a_near_miss_of_each_variable_that_decides_the_lock_is_refused() {
         ("store", "BELLWETHER_ETCD_ENDPOINT", "ETCD_ENDPOINTS"),
         ("store", "BELLWETHER_POSTGRES_URI", "POSTGRES_URL"),
         ("store", "BELLWETHER_KUBE_CONFIG", "KUBECONFIG"),
+        ("store", "BELLWETHER_EPOC", "EPOCH"),
         ("", "BELLWETHER_FORM", "FROM"),
         ("", "BELLWETHER__API", "API"),
     ] {

@@ -116,7 +116,7 @@ impl Faults {
         for near_miss in names.flat_map(|name| variables.like(VARIABLE_PREFIX, name)) {
             if !flag.is_set() && near_miss != own {
                 let why = format!(
-                    "is set, but {own} is not, so this process could use another lock than the other replicas; rename \
+                    "is set, but {own} is not, so this process could disagree with the other replicas on the lock; rename \
                      the variable if their {flag} has its value, and unset it if they have no {flag} either"
                 );
                 self.push(&[], format!("{}: {why}", printable(near_miss)));
