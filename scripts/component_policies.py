@@ -63,7 +63,8 @@ def policy_and_binding(of_chart: Any, resource: str) -> list[Any]:
     # Users patch this variable by its position.
     spec["variables"].sort(key=lambda variable: variable["name"] != "allowedKeys")
     selector = {
-        "matchLabels": {ELECTION: "WORKLOAD", "bellwether.dev/namespace": "NONE"},
+        # Not the election's label, which a user's `labels` would change on the RoleBinding, but not here.
+        "matchLabels": {"bellwether.dev/workload": "WORKLOAD", "bellwether.dev/namespace": "NONE"},
         "matchExpressions": [{"key": LEASE, "operator": "Exists" if resource == "leases" else "DoesNotExist"}],
     }
     binding = {"policyName": name, "validationActions": ["Deny"], "paramRef": {"selector": selector, "parameterNotFoundAction": "Allow"}}

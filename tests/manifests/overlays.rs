@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::kustomize::{Objects, build_files, named, pod_spec};
 
 const ELECTION: &str = "bellwether.dev/election";
+const WORKLOAD_LABEL: &str = "bellwether.dev/workload";
 const LEASE: &str = "bellwether.dev/lease";
 /// A workload whose own objects select its pods by their election. Kustomize could mistake its namesakes for the election.
 const WORKLOAD: &str = "
@@ -60,7 +61,7 @@ fn has_names(objects: &Objects, kind: &str, (prefix, suffix): (&str, &str), elec
         ensure!(*name == lease, "{name} is not {lease}");
     }
     ensure!(binding["roleRef"]["name"] == role["metadata"]["name"], "{binding}");
-    let selects = |it: &&Value| it["spec"]["paramRef"]["selector"]["matchLabels"][ELECTION] == election;
+    let selects = |it: &&Value| it["spec"]["paramRef"]["selector"]["matchLabels"][WORKLOAD_LABEL] == election;
     let policies: Vec<_> = objects.all().iter().filter(selects).collect();
     ensure!(policies.len() == 2, "{election}: {:?}", objects.names());
     for policy in policies {

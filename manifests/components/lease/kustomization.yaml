@@ -34,10 +34,14 @@ replacements:
         fieldPaths: [rules.0.resourceNames.0]
         options: {delimiter: "-", index: 0}
       - select: {kind: RoleBinding, name: WORKLOAD-lease}
-        fieldPaths: [roleRef.name, "metadata.labels.[bellwether.dev/election]", "metadata.labels.[bellwether.dev/lease]"]
+        fieldPaths:
+          - roleRef.name
+          - metadata.labels.[bellwether.dev/election]
+          - metadata.labels.[bellwether.dev/lease]
+          - metadata.labels.[bellwether.dev/workload]
         options: {delimiter: "-", index: 0}
       - select: {kind: ValidatingAdmissionPolicyBinding, name: WORKLOAD-bellwether-leases}
-        fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/election]"]
+        fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/workload]"]
         options: {delimiter: "-", index: 0}
   # Tells manifests/policy.yaml which Lease the account may write.
   - source: {kind: Role, name: WORKLOAD-lease, fieldPath: rules.0.resourceNames.0}

@@ -7,6 +7,7 @@ metadata:
     bellwether.dev/election: WORKLOAD
     bellwether.dev/lease: WORKLOAD-lock
     bellwether.dev/namespace: NONE
+    bellwether.dev/workload: WORKLOAD
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

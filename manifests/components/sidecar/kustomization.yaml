@@ -48,10 +48,10 @@ replacements:
       - select: {kind: ServiceAccount}
         fieldPaths: ["metadata.labels.[bellwether.dev/election]"]
       - select: {kind: RoleBinding, name: WORKLOAD-pod-label}
-        fieldPaths: [roleRef.name, "metadata.labels.[bellwether.dev/election]"]
+        fieldPaths: [roleRef.name, "metadata.labels.[bellwether.dev/election]", "metadata.labels.[bellwether.dev/workload]"]
         options: {delimiter: "-", index: 0}
       - select: {kind: ValidatingAdmissionPolicyBinding, name: WORKLOAD-bellwether-pods}
-        fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/election]"]
+        fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/workload]"]
         options: {delimiter: "-", index: 0}
   - source: {group: apps, fieldPath: spec.template.spec.serviceAccountName}
     targets:

@@ -6,6 +6,7 @@ metadata:
   labels:
     bellwether.dev/election: WORKLOAD
     bellwether.dev/namespace: NONE
+    bellwether.dev/workload: WORKLOAD
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

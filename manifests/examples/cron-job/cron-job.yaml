@@ -24,6 +24,7 @@ metadata:
     bellwether.dev/election: report
     bellwether.dev/lease: report
     bellwether.dev/namespace: NONE
+    bellwether.dev/workload: report
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: report}
 subjects:
   - {kind: ServiceAccount, name: report}

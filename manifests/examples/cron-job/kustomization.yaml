@@ -18,7 +18,7 @@ replacements:
   - source: {kind: RoleBinding, fieldPath: "metadata.labels.[bellwether.dev/election]"}
     targets:
       - select: {kind: ValidatingAdmissionPolicyBinding}
-        fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/election]"]
+        fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/workload]"]
         options: {delimiter: "-", index: 0}
       - select: {name: WORKLOAD-bellwether-leases}
         options: {delimiter: "-", index: 0}

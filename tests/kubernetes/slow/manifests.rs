@@ -181,8 +181,8 @@ impl Team {
         let (client, path) = (self.token_of(pod)?, format!("/api/v1/namespaces/{}/pods/db", self.namespace));
         let mut containers = admin.get(&path)?.ok()?["spec"]["containers"].take();
         containers[0]["image"] = json!("app:2");
-        let patch = json!({"spec": {"containers": containers}});
-        let replace = || self.patch(&client, "db", &patch);
+        let change = json!({"spec": {"containers": containers}});
+        let replace = || self.patch(&client, "db", &change);
         wait_for_value(&format!("a new image gets {status}"), replace, |it| it.status == status).map(drop)
     }
 
@@ -269,6 +269,15 @@ fn the_policies_leave_the_application_what_its_own_role_allows() -> Result<()> {
     team.replacing_an_image_gets(pod, REFUSED)?;
     grant("apiGroups: [''], resources: [pods], verbs: [update]")?;
     team.replacing_an_image_gets(pod, 200)
+}
+
+#[test]
+fn the_policies_also_limit_an_election_that_a_label_has_renamed() -> Result<()> {
+    let team = Team::new()?;
+    team.kubectl("apply", &format!("{ON_A_LEASE}labels: [{{pairs: {{{ELECTION}: mine}}, includeSelectors: true}}]"))?;
+    let pod = &team.pods(&format!("{ELECTION}=mine"), 2)?[0];
+    team.replacing_an_image_gets(pod, REFUSED)?;
+    team.patch(&team.token_of(pod)?, pod, &json!({"metadata": {"labels": {ROLE: "leader"}}}))?.ok().map(drop)
 }
 
 #[test]
@@ -391,9 +400,9 @@ fn an_upgrade_from_the_release_keeps_the_lock() -> Result<()> {
         let Some((team, mut old, pod)) = upgrade(before, after)? else { return skip(released::MISSING) };
         let new = team.start(&pod)?;
         new.sidecar.wait_for(|status, body| status == 503 && body["name"] == old.sidecar.identity())?;
-        let term = old.sidecar.wait_until_leading()?;
+        let old_token = old.sidecar.wait_until_leading()?;
         old.sidecar.signal(Signal::SIGTERM)?;
-        ensure!(new.sidecar.wait_until_leading()? > term, "{after}");
+        ensure!(new.sidecar.wait_until_leading()? > old_token, "{after}");
         team.has_the_label("web", &pod)?;
     }
     Ok(())

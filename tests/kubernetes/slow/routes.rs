@@ -76,8 +76,8 @@ fn install(server: &ApiServer, route: &str, store: &str) -> Result<Value> {
             .take();
     pod["metadata"]["name"] = json!("web");
     let path = format!("/api/v1/namespaces/{namespace}/pods");
-    let admit = || admin.post(&format!("{path}?dryRun=All"), &pod);
-    wait_for_value("the pod gets a sidecar", admit, |it| it.body["spec"]["initContainers"].is_array())?;
+    let create = || admin.post(&format!("{path}?dryRun=All"), &pod);
+    wait_for_value("the pod gets a sidecar", create, |it| it.body["spec"]["initContainers"].is_array())?;
     admin.post(&path, &pod)?.ok()
 }
 
@@ -100,9 +100,9 @@ fn facts(server: &ApiServer, pod: &Value, store: &str) -> Result<BTreeSet<String
     let namespace = pod["metadata"]["namespace"].as_str().context("a pod has a namespace")?;
     let sidecar = server.client(&server.admin().pod_token(namespace, "web")?)?;
     let path = format!("/api/v1/namespaces/{namespace}/pods/web?dryRun=All");
-    let patch = |metadata: &Value| sidecar.patch(&path, Content::MergePatch, &json!({"metadata": metadata}));
+    let change = |metadata: &Value| sidecar.patch(&path, Content::MergePatch, &json!({"metadata": metadata}));
     let foreign = json!({"labels": {"team": "x"}});
-    wait_for_value("a policy limits changes to pods", || patch(&foreign), |it| it.status == REFUSED)?;
+    wait_for_value("a policy limits changes to pods", || change(&foreign), |it| it.status == REFUSED)?;
     if store == "lease" {
         let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases?dryRun=All");
         let create = || sidecar.post(&path, &json!({"metadata": {"name": "other"}}));
@@ -116,7 +116,7 @@ fn facts(server: &ApiServer, pod: &Value, store: &str) -> Result<BTreeSet<String
         json!({"annotations": {"openshift.io/scc": "restricted-v2"}}),
         json!({"finalizers": ["example.com/stay"]}),
     ] {
-        facts.insert(format!("a patch of {metadata} gets {}", patch(&metadata)?.status));
+        facts.insert(format!("a patch of {metadata} gets {}", change(&metadata)?.status));
     }
     let container = pod["spec"]["initContainers"].as_array().and_then(|it| it.last()).context("no sidecar")?;
     let is_name = |name: &str| name == "ELECTION" || NAMES.iter().any(|start| name.starts_with(start));

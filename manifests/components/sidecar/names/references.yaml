@@ -9,7 +9,8 @@ nameReference:
       - {kind: Service, path: spec/selector/bellwether.dev\/election}
       - {kind: ServiceAccount, path: metadata/labels/bellwether.dev\/election}
       - {kind: RoleBinding, path: metadata/labels/bellwether.dev\/election}
-      - {kind: ValidatingAdmissionPolicyBinding, path: spec/paramRef/selector/matchLabels/bellwether.dev\/election}
+      - {kind: RoleBinding, path: metadata/labels/bellwether.dev\/workload}
+      - {kind: ValidatingAdmissionPolicyBinding, path: spec/paramRef/selector/matchLabels/bellwether.dev\/workload}
       # Your own objects may select the election's pods, too.
       - {group: apps, path: spec/selector/matchLabels/bellwether.dev\/election}
       - {group: apps, path: spec/template/spec/topologySpreadConstraints/labelSelector/matchLabels/bellwether.dev\/election}

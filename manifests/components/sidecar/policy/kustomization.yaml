@@ -1,4 +1,4 @@
-# The admission policy for pods. It limits the accounts of the RoleBinding that has the labels of its election and namespace.
+# The admission policy for pods. It limits the accounts of the RoleBinding that has the labels of its workload and namespace.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 

@@ -123,7 +123,7 @@ spec:
   paramRef:
     selector:
       matchLabels:
-        bellwether.dev/election: WORKLOAD
+        bellwether.dev/workload: WORKLOAD
         bellwether.dev/namespace: NONE
       matchExpressions:
       - key: bellwether.dev/lease

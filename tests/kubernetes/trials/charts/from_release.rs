@@ -73,9 +73,10 @@ spec:
                 let metadata = json!({"name": "new", "labels": {"bellwether.dev/election": "demo-bellwether"}});
                 let spec = json!({"serviceAccountName": "mine", "containers": [{"name": "a", "image": "a"}]});
                 let new = json!({"metadata": metadata, "spec": spec});
-                let admit = || admin.post(&format!("/api/v1/namespaces/{namespace}/pods?dryRun=All"), &new);
-                pod = wait_for_value("the sidecar is added", admit, |it| it.body["spec"]["initContainers"].is_array())?
-                    .body;
+                let create = || admin.post(&format!("/api/v1/namespaces/{namespace}/pods?dryRun=All"), &new);
+                pod =
+                    wait_for_value("the sidecar is added", create, |it| it.body["spec"]["initContainers"].is_array())?
+                        .body;
             }
             let lists = ["initContainers", "containers"].map(|list| pod["spec"][list].as_array());
             let containers = lists.into_iter().flatten().flatten();
