@@ -59,6 +59,8 @@
   message: etcd.auth.existingSecret is set, but lock.kind is lease
 - arguments: --set lock.kind=lease,etcd.trial.persistence.enabled=true
   message: etcd.trial.persistence.enabled is set, but lock.kind is lease
+- arguments: --set-literal 'election.lockKey=/locks/{{.Release.Name}}'
+  message: has a template, which is not filled in here
 - arguments: --set lock.kind=lease,election.lockKey=/a
   message: election.lockKey is set, but lock.kind is lease
 - arguments: --set lock.kind=lease --set 'networkPolicy.etcdTo[0].podSelector.a=b'

@@ -26,8 +26,8 @@ path:
   - '/.*'
   - 'is not an absolute path: begin it with "/"'
 lockKey:
-  - '.*[^/]'
-  - 'ends with "/", which separates the lock from the keys below it: remove that "/"'
+  - '([^{]|[{][^{])*[^/]'
+  - 'ends with "/", which separates the lock from the keys below it, or has a template, which is not filled in here: write the key itself, as in /locks/web'
 duration:
   - '([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?'
   - 'is not a duration: use whole numbers with the units h, m, s and ms, and write the largest unit first, as in 15s or 1m30s'
