@@ -30,18 +30,18 @@ async fn serve_stale_reads(etcd: &EtcdCluster, links: &PeerLinks, leader: usize,
     // A follower gets no response to its request for the read index, so it repeats the request with the same id.
     let mut reader = etcd.client(followers[0]).await?;
     reader.get("any", None).await?;
-    from_leader.into_iter().for_each(|link| links.hold(link));
+    links.hold(&from_leader);
     ensure!(timeout(millis(50), reader.get("any", None)).await.is_err(), "the links are not held");
     // Both followers acknowledge heartbeats with that id, but none of this arrives yet.
-    to_leader.into_iter().for_each(|link| links.hold(link));
-    from_leader.into_iter().for_each(|link| links.release(link));
+    links.hold(&to_leader);
+    links.release(&from_leader);
     sleep(millis(350)).await;
-    from_leader.into_iter().for_each(|link| links.hold(link));
+    links.hold(&from_leader);
     // The leader counts time in ticks, so it misses its replacement. In between, it acknowledges keep-alives.
     for _ in 0..3 {
         etcd.freeze(leader)?;
         sleep(millis(4000)).await;
-        to_leader.into_iter().for_each(|link| links.deliver_one_byte(link));
+        links.deliver_one_byte(&to_leader);
         etcd.thaw(leader)?;
         sleep(millis(40)).await;
     }

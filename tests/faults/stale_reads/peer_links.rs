@@ -71,18 +71,22 @@ impl PeerLinks {
         (self.peers[from].advertised, self.peers[to].advertised)
     }
 
-    pub fn hold(&self, link: Link) {
-        self.state.send_modify(|state| _ = state.held.insert(link));
+    pub fn hold(&self, links: &[Link]) {
+        self.state.send_modify(|state| state.held.extend(links));
     }
 
-    pub fn release(&self, link: Link) {
-        self.state.send_modify(|state| _ = state.held.remove(&link));
-        self.deliver(link, |flow| Some(flow.bytes.len()));
+    pub fn release(&self, links: &[Link]) {
+        for link in links {
+            self.state.send_modify(|state| _ = state.held.remove(link));
+            self.deliver(*link, |flow| Some(flow.bytes.len()));
+        }
     }
 
     /// etcd closes a connection on which nothing has arrived for 5 s.
-    pub fn deliver_one_byte(&self, link: Link) {
-        self.deliver(link, |flow| Some(flow.released + 1));
+    pub fn deliver_one_byte(&self, links: &[Link]) {
+        for link in links {
+            self.deliver(*link, |flow| Some(flow.released + 1));
+        }
     }
 
     pub fn deliver_up_to(&self, link: Link, message: Message) {
@@ -114,10 +118,10 @@ async fn forward(mut client: TcpStream, peer: ProxiedPeer, state: watch::Sender<
     let (mut from_client, mut head) = (BufReader::new(from_client), String::new());
     while from_client.read_line(&mut head).await? > "\r\n".len() {}
     let named = head.lines().find_map(|line| line.strip_prefix("X-Peerurls: http://")?.parse().ok());
-    let (caller, called) = (named.unwrap_or(peer.advertised), peer.advertised);
+    let (client, server) = (named.unwrap_or(peer.advertised), peer.advertised);
     tokio::select! {
-        ended = pump(head.as_bytes().chain(from_client), to_server, (caller, called), &state) => ended,
-        ended = pump(from_server, to_client, (called, caller), &state) => ended,
+        ended = pump(head.as_bytes().chain(from_client), to_server, (client, server), &state) => ended,
+        ended = pump(from_server, to_client, (server, client), &state) => ended,
     }
 }
 

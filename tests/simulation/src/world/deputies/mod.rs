@@ -255,7 +255,7 @@ impl<S: Store> World<S> {
             Effect::Etcd(EtcdEffect::Request(request)) => match &request.call {
                 Call::Probe | Call::Find { .. } => {}
                 Call::ReadOwnKeys | Call::Confirm | Call::Observe { .. } | Call::ReadLeader(_) => {
-                    member.sent.reads += 1
+                    member.sent.reads += 1;
                 }
                 call => {
                     member.sent.writes += 1;
