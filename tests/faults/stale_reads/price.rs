@@ -13,7 +13,8 @@ use crate::fixture::BINARY;
 
 /// Six renewals with the default timings.
 const OBSERVED_FOR: Duration = Duration::from_secs(30);
-const ELECTIONS: usize = 1000;
+/// Two cores cannot run many more sidecars of a debug build.
+const ELECTIONS: usize = 100;
 /// The unit of the times in `/proc`.
 const TICKS_PER_SECOND: f64 = 100.0;
 
@@ -54,7 +55,7 @@ async fn leader_lasts(members: usize, delay: Duration, control: Option<&'static 
 }
 
 /// The percentage of one core that three members use together.
-async fn load_of_many_leaders(control: Option<&'static str>) -> Result<f64> {
+async fn load_of_leaders(control: Option<&'static str>) -> Result<f64> {
     let etcd = EtcdCluster::start(EtcdOptions { members: 3, ..EtcdOptions::default() }).await?;
     let mut groups = Vec::new();
     for number in 0..ELECTIONS {
@@ -91,8 +92,9 @@ mod soak {
     }
 
     #[tokio::test]
-    async fn a_thousand_idle_leaders_add_no_revision() -> Result<()> {
-        let (with_reads, by_default) = (load_of_many_leaders(Some(CONTROL)).await?, load_of_many_leaders(None).await?);
+    async fn idle_leaders_add_no_revision() -> Result<()> {
+        let with_reads = load_of_leaders(Some(CONTROL)).await?;
+        let by_default = load_of_leaders(None).await?;
         figure(
             &format!("etcd's processor time with {ELECTIONS} elections"),
             format_args!("{by_default:.0}% of a core; with plain reads: {with_reads:.0}%"),
