@@ -240,7 +240,7 @@ impl Question<'_> {
     /// Decides about a time of another schedule that stands for the last run. It runs only to retry or take over that run.
     fn same_time_elsewhere(&self) -> StartVerdict {
         match self.same_time() {
-            StartVerdict::Begin(_) => self.next_time(),
+            StartVerdict::Begin(record) => StartVerdict::Begin(JobRecord { slot: self.slot, ..record }),
             waits @ StartVerdict::NotYours(RefusalReason::TakenForNow(_)) => waits,
             StartVerdict::Continue(_)
             | StartVerdict::Yours

@@ -296,6 +296,16 @@ fn another_schedule_gets_no_run_within_half_the_shorter_interval_unless_it_asks_
 }
 
 #[test]
+fn a_take_over_from_another_schedule_counts_as_the_second_start() {
+    let start = |run, hours| StartRequest { keep_alive: kept(run, true).keep_alive, ..scheduled(run, hours) };
+    let first = taken(&start(1, [-24, 0, 24]));
+    let second = begun(ask(&host(2), &start(2, [-23, 1, 25]), silent_for_a_ttl(&first), at(HOUR)));
+    assert_eq!((second.slot, second.starts, &second.report), (at(HOUR), 2, &None));
+    let third = ask(&host(3), &start(3, [-22, 2, 26]), silent_for_a_ttl(&second), at(2 * HOUR));
+    assert_eq!(third, StartVerdict::NotYours(RefusalReason::OtherSchedule));
+}
+
+#[test]
 fn a_repeated_run_never_uses_up_the_next_one() {
     let record = failed(&plain(1));
     for seen in [first_look(&record), ObservedJob::default()] {
