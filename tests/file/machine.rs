@@ -207,9 +207,24 @@ fn a_run_ends_as_usual_if_the_disk_of_the_copies_fills_up_meanwhile() -> Result<
     let cron = program(&election, "cron", "tmp", SMALL_DISK)?;
     let job = [&["once", "report", "--every", "1d"][..], &DEFAULT_FOLDER, &["--", "/bin/sh", "-c", FILL_DISK]];
     let (code, said) = run(&cron, &job.concat())?;
-    assert_eq!(code, Some(0), "{said}");
+    assert!(code == Some(0) && said.contains("no current copy") && said.contains("No space left"), "{code:?}: {said}");
     let (_, said) = daily_job(&program(&election, "cron", "tmp", "")?, "report", &[])?;
     assert!(said.contains("was not started") && said.contains("with exit code 0"), "{said}");
+    Ok(())
+}
+
+#[test]
+fn a_job_does_not_count_as_forgotten_while_an_outdated_copy_remains() -> Result<()> {
+    let election = Election::new()?;
+    let cron = program(&election, "cron", "tmp", "")?;
+    assert!(runs(&cron, "report")?);
+    let outdate = "for copy in /var/tmp/bellwether-0/*report*; do echo >>$copy; done";
+    let without_space = program(&election, "shell", "tmp", &format!("{outdate}; trap \"\" XFSZ; ulimit -f 0"))?;
+    let forget = [&["once", "report", "--forget", "--wait", "1s"][..], &DEFAULT_FOLDER].concat();
+    let (code, said) = run(&without_space, &forget)?;
+    assert!(code != Some(0) && said.contains("/var/tmp/bellwether-0"), "{code:?}: {said}");
+    assert_eq!(run(&cron, &forget)?.0, Some(0));
+    assert!(runs(&cron, "report")?);
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::Deserialize;
-use tracing::warn;
+use tracing::error;
 
 use super::check::try_write;
 use super::fault::FolderFault;
@@ -87,7 +87,7 @@ impl Records for RecordFiles {
             let is_written = old.as_deref().map(version_of) == last
                 && replace(folder, &file, old.as_deref(), &new, Survives::PowerCut)?;
             if is_written && let Err(fault) = read_with_copy(folder, location, &file) {
-                warn!(%fault, "a job's record has no current copy, so a reboot could lose its last change");
+                error!(%fault, "a job's record has no current copy, so a reboot could lose its last change");
             }
             Ok(is_written.then(|| version_of(&new)))
         })
@@ -96,7 +96,9 @@ impl Records for RecordFiles {
     fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool> {
         let (file, version) = (self.location.names.job(name), version.clone());
         self.in_folder(move |folder, location| {
-            let Some(old) = folder.read(&file)?.filter(|old| version_of(old) == version) else { return Ok(false) };
+            // An outdated copy would stay, and bring the record back.
+            let old = read_with_copy(folder, location, &file)?;
+            let Some(old) = old.filter(|old| version_of(old) == version) else { return Ok(false) };
             let is_removed = remove(folder, &file, &old)?;
             if is_removed && let Some(copies) = &location.copies {
                 remove(&copies.open()?, &file, &old)?;
