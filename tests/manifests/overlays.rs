@@ -1,11 +1,12 @@
 //! The election, the Lease and the policies follow the names and namespaces of overlays.
 
 use std::collections::BTreeSet;
+use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 
-use crate::kustomize::{Objects, build_files, named, pod_spec};
+use crate::kustomize::{Objects, build_files, manifests, named, pod_spec};
 
 const ELECTION: &str = "bellwether.dev/election";
 const WORKLOAD_LABEL: &str = "bellwether.dev/workload";
@@ -141,5 +142,20 @@ fn an_overlay_leaves_other_elections_and_policies_alone() -> Result<()> {
     ensure!(labels[ELECTION] == "api", "{labels}");
     ensure!(objects.only("ValidatingAdmissionPolicy")?["metadata"]["name"] == "eu-limits");
     ensure!(objects.all().iter().any(|it| it["data"] == json!({"namespace": "mine"})), "{:?}", objects.names());
+    Ok(())
+}
+
+#[test]
+fn the_policy_of_the_cron_job_selects_its_account_whatever_the_label_of_the_election_says() -> Result<()> {
+    let read = |file| fs::read_to_string(manifests().join("examples/cron-job").join(file));
+    let top = read("kustomization.yaml")?.replace("../../components/", "");
+    let objects = build_files(&[
+        ("kustomization.yaml", &format!("{top}labels: [{{pairs: {{{ELECTION}: mine}}}}]")),
+        ("cron-job.yaml", &read("cron-job.yaml")?),
+        ("names.yaml", &read("names.yaml")?),
+    ])?;
+    let selector = &objects.only("ValidatingAdmissionPolicyBinding")?["spec"]["paramRef"]["selector"]["matchLabels"];
+    let labels = &objects.only("RoleBinding")?["metadata"]["labels"];
+    ensure!(selector[WORKLOAD_LABEL] == labels[WORKLOAD_LABEL], "{selector} {labels}");
     Ok(())
 }

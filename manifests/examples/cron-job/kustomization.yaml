@@ -13,9 +13,9 @@ resources:
 components:
   # If you are not a cluster administrator, add ../../components/no-admission-policy after it.
   - ../../components/lease/policy
-# Names the policy after the election.
+# Names the policy after the workload.
 replacements:
-  - source: {kind: RoleBinding, fieldPath: "metadata.labels.[bellwether.dev/election]"}
+  - source: {kind: RoleBinding, fieldPath: "metadata.labels.[bellwether.dev/workload]"}
     targets:
       - select: {kind: ValidatingAdmissionPolicyBinding}
         fieldPaths: [spec.policyName, "spec.paramRef.selector.matchLabels.[bellwether.dev/workload]"]
