@@ -136,9 +136,10 @@ impl LeftoverPlan {
         self.exit == Some(ProcessExit::Code(0))
     }
 
-    /// Whether this process belongs to the session that the command has led.
+    /// Whether this process has work to do in the session that the command has led. A `sleep` has none, and a script
+    /// leaves one whenever it kills its watchdog. What would follow the `sleep` is the work of a shell that is left too.
     pub(super) fn is_unfinished(&self, process: &ProcessStat) -> bool {
-        self.command == Some(process.session)
+        self.command == Some(process.session) && process.name != "sleep"
     }
 
     pub(super) fn has_sent_sigterm(&self) -> bool {

@@ -110,17 +110,20 @@ fn the_end_of_a_pipe_finishes_its_work() -> Result<()> {
 fn a_run_fails_if_a_process_of_its_session_must_be_stopped() -> Result<()> {
     // bash gives a job its own process group with `set -m`, but no session.
     let scripts = [
-        ("bash -c 'echo data | tee >(echo $BASHPID >pid; exec sleep 1000) >/dev/null'", 75),
-        ("bash -c 'set -m; nohup sleep 1000 >/dev/null 2>&1 & echo $! >pid'", 75),
-        ("for _ in 1 2 3 4 5; do setsid sleep 1000 & done; sleep 1000 & echo $! >pid", 75),
-        ("setsid sleep 1000 & echo $! >pid", 0),
+        ("bash -c 'echo data | tee >(echo $BASHPID >pid; exec tail -f /dev/null) >/dev/null'", 75),
+        ("bash -c 'set -m; nohup tail -f /dev/null >/dev/null 2>&1 & echo $! >pid'", 75),
+        ("for _ in 1 2 3 4 5; do setsid sleep 1000 & done; tail -f /dev/null & echo $! >pid", 75),
+        ("(sleep 1000; touch late) & echo $! >pid", 75),
+        ("setsid tail -f /dev/null & echo $! >pid", 0),
+        // A watchdog or a heartbeat that the script has ended.
+        ("(sleep 1000 & echo $! >pid; wait) & until [ -s pid ]; do sleep 0.05; done; kill $!", 0),
     ];
     let all = [LOCK, ONCE].into_iter().flat_map(|command| scripts.map(|(script, code)| (command, script, code)));
     each(all.chain([(EXEC, LEAVES_DAEMON, 0)]), |(command, script, code)| {
         let scene = Scene::new(command)?;
         scene.expect_end(&mut scene.start(":", script)?, Code(code))?;
         let (said, pid) = (scene.read("said"), scene.read("pid"));
-        let is_named = said.contains(&format!("which are stopped now: sleep (pid {})", pid.trim()));
+        let is_named = said.contains("which are stopped now: ") && said.contains(&format!("(pid {})", pid.trim()));
         ensure!(is_named && said.contains("exit code 0 becomes 75") == (code == 75), "{said}");
         if command == ONCE {
             scene.start(":", "true")?.wait_exit()?;

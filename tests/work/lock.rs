@@ -84,7 +84,7 @@ fn the_command_has_the_input_and_the_output_and_leaves_no_process() -> Result<()
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
     child.stdin.take().context("it is a pipe")?.write_all(b"input")?;
     let output = child.wait_with_output()?;
-    ensure!(output.status.code() == Some(75) && output.stdout == b"input 0 0\n", "{output:?}");
+    ensure!(output.status.success() && output.stdout == b"input 0 0\n", "{output:?}");
     expect(fixture.lock(None, &["--wait", "0s"], IS_ALONE), 0, "")
 }
 
