@@ -15,7 +15,8 @@ import yaml
 HEADER = """# yamllint disable-file
 # `make generate` writes this file from the templates of charts/bellwether-lib, which explain each rule. Do not edit it.
 """
-VALUES = "fullnameOverride=the-account,election.name=the-election,lock.kind=lease,lock.leaseName=the-lease"
+# With a second account, the refusals have advice for the application.
+VALUES = "fullnameOverride=the-account,election.name=the-election,lock.kind=lease,lock.leaseName=the-lease,rbac.serviceAccounts={app}"
 ELECTION, LEASE = "bellwether.dev/election", "bellwether.dev/lease"
 ASKED_BY_THE_SIDECAR = (
     "params.?subjects.orValue([]).exists(subject, subject.kind == 'ServiceAccount' && request.userInfo.username"
@@ -40,6 +41,7 @@ WORDS = {
     "be the-election": "be the sidecar's election",
     "the-lease": "the election's lock",
     "admissionPolicy.allowedKeys": "the variable allowedKeys of this policy",
+    "set admissionPolicy.allAccounts to false": "give it a Role of its own, as in manifests/README.md#the-policy",
 }
 
 

@@ -118,7 +118,7 @@ spec:
     - name: openShiftKeys
       expression: "['openshift.io/scc', 'security.openshift.io/validated-scc-subject-type']"
     - name: advice
-      expression: "'If another admission rule sets it, add the key to admissionPolicy.allowedKeys'"
+      expression: "'If another admission rule sets it, add the key to admissionPolicy.allowedKeys{{ include "bellwether.sharedAccountAdvice" $settings }}'"
     - name: changedLabels
       expression: >-
         variables.labelsBefore.filter(key, !(key in variables.labelsAfter)) + variables.labelsAfter.filter(key,
@@ -157,7 +157,7 @@ spec:
       message: this pod does not belong to the election {{ $settings.election }}{{ include "bellwether.sharedAccountAdvice" $settings }}
     - expression: >-
         {{ $election }} in variables.labelsAfter && variables.labelsAfter[{{ $election }}] == '{{ $settings.election }}'
-      message: the label {{ $settings.electionKey }} must be {{ $settings.election }}
+      message: the label {{ $settings.electionKey }} must be {{ $settings.election }}{{ include "bellwether.sharedAccountAdvice" $settings }}
     # On another pod, the role label may be removed. It may also stay if it is not the leader's value, because a new leader writes its term
     # into the annotation of its predecessor's pod.
     - expression: >-

@@ -260,6 +260,12 @@ fn the_policies_leave_the_application_what_its_own_role_allows() -> Result<()> {
     // The rule for named locks is the sidecar's.
     grant(&format!("{leases}, verbs: [get, list, watch, create, update, delete]"))?;
     lease_gets("controller", REFUSED)?;
+    let annotation = json!({"metadata": {"annotations": {"team": "shop"}}});
+    let change = || team.patch(&application, pod, &annotation);
+    let of_pod = wait_for_value("the annotation is refused", change, |it| it.status == REFUSED)?;
+    for refusal in [team.create_lease(&application, &json!({"name": "controller"}))?.body, of_pod.body] {
+        ensure!(refusal.to_string().contains("give it a Role of its own"), "{refusal}");
+    }
     grant(&format!("{leases}, resourceNames: [controller], verbs: [get, update]"))?;
     lease_gets("controller", 201)?;
     lease_gets("other", REFUSED)?;

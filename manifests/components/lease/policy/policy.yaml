@@ -93,7 +93,8 @@ spec:
   - expression: '''authentication.kubernetes.io/pod-uid'' in variables.extra'
     message: this token is not bound to a pod, so it may not write a Lease
   - expression: variables.isDeletion || variables.isClaimOrSession || variables.isJob || variables.name == variables.lease
-    message: no Lease may be written except the election's lock and those of its jobs, named locks and shards
+    message: no Lease may be written except the election's lock and those of its jobs, named locks and shards. If the application itself
+      needs this change, give it a Role of its own, as in manifests/README.md#the-policy
   - expression: '!variables.isDeletion || variables.isClaimOrSession'
     message: no Lease may be deleted except those of the election's named locks and shards
   - expression: variables.labelsAfter[?'bellwether.dev/lease'].orValue(variables.leaseLabel) == variables.leaseLabel && variables.labelsAfter[?'bellwether.dev/election'].orValue(variables.election)

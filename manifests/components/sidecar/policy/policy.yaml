@@ -50,7 +50,8 @@ spec:
   - name: openShiftKeys
     expression: '[''openshift.io/scc'', ''security.openshift.io/validated-scc-subject-type'']'
   - name: advice
-    expression: '''If another admission rule sets it, add the key to the variable allowedKeys of this policy'''
+    expression: '''If another admission rule sets it, add the key to the variable allowedKeys of this policy. If the application itself
+      needs this change, give it a Role of its own, as in manifests/README.md#the-policy'''
   - name: changedLabels
     expression: variables.labelsBefore.filter(key, !(key in variables.labelsAfter)) + variables.labelsAfter.filter(key, !(key in variables.labelsBefore)
       || variables.labelsBefore[key] != variables.labelsAfter[key])
@@ -77,9 +78,11 @@ spec:
     message: this token is not bound to a pod, so it may not change pods
   - expression: ('bellwether.dev/election' in variables.labelsBefore && variables.labelsBefore['bellwether.dev/election'] == params.metadata.labels['bellwether.dev/election'])
       || (variables.own && !('bellwether.dev/election' in variables.labelsBefore))
-    message: this pod does not belong to the sidecar's election
+    message: this pod does not belong to the sidecar's election. If the application itself needs this change, give it a Role of its
+      own, as in manifests/README.md#the-policy
   - expression: '''bellwether.dev/election'' in variables.labelsAfter && variables.labelsAfter[''bellwether.dev/election''] == params.metadata.labels[''bellwether.dev/election'']'
-    message: the label bellwether.dev/election must be the sidecar's election
+    message: the label bellwether.dev/election must be the sidecar's election. If the application itself needs this change, give it
+      a Role of its own, as in manifests/README.md#the-policy
   - expression: '!(''bellwether.dev/role'' in variables.labelsAfter) || (variables.own && variables.labelsAfter[''bellwether.dev/role'']
       in [''leader'', ''follower'']) || (''bellwether.dev/role'' in variables.labelsBefore && variables.labelsBefore[''bellwether.dev/role'']
       == variables.labelsAfter[''bellwether.dev/role''] && variables.labelsAfter[''bellwether.dev/role''] != ''leader'')'
