@@ -77,6 +77,8 @@ impl ModelEtcd {
     fn ask(&mut self, member: usize, asked: ClientRequest) -> Ticket {
         let ticket = self.ticket();
         self.cluster.ask(self.now, member, ticket, asked);
+        // A refusal comes at once. Waiting for the next event would use up the leases of the scenario.
+        self.take_outputs();
         ticket
     }
 
@@ -84,6 +86,10 @@ impl ModelEtcd {
     fn step(&mut self, until: u64) {
         self.now = self.cluster.next_at().map_or(until, |at| at.clamp(self.now, until));
         self.cluster.advance(self.now);
+        self.take_outputs();
+    }
+
+    fn take_outputs(&mut self) {
         while let Some(output) = self.cluster.poll_output() {
             self.take(output);
         }
