@@ -6,7 +6,7 @@
 # packaging/image.json, and a test in tests/image fails if the two differ.
 
 # The same as rust-version in Cargo.toml.
-ARG RUST_VERSION=1.95.0
+ARG RUST_VERSION=1.100.1
 
 # The builder runs on this machine's architecture and cross-compiles for the image's architecture: nothing is emulated.
 FROM --platform=$BUILDPLATFORM rust:${RUST_VERSION}-slim-bookworm AS builder

@@ -25,7 +25,7 @@ use hyper_util::rt::TokioExecutor;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 async fn work(term: u64) -> Result<()> {
-    for piece in 1_u64.. {
+    for piece in 1..=u64::MAX {
         println!("term {term}: piece {piece}");
         sleep(Duration::from_millis(500)).await;
     }

@@ -184,7 +184,7 @@ impl LeaderBody {
         let leader = snapshot.leader();
         let (contact, is_in_etcd) = (snapshot.view.contact.as_str(), !snapshot.info.endpoints.is_empty());
         Self {
-            name: leader.map(|leader| leader.identity.to_string()).unwrap_or_default(),
+            name: leader.map_or_default(|leader| leader.identity.to_string()),
             identity: snapshot.info.identity.to_string(),
             election: snapshot.info.election.clone(),
             leading: leading.is_some(),

@@ -206,7 +206,7 @@ fn judge_leader(answer: &HttpAnswer, took: Duration) -> ProbeVerdict {
             "{identity} led, but its answer was valid for {valid_for:?} and took {took:?} to arrive"
         )),
         (StatusCode::OK, true) => {
-            let term = term.map(|term| format!(", term {term}")).unwrap_or_default();
+            let term = term.map_or_default(|term| format!(", term {term}"));
             ProbeVerdict::Yes(format!("{identity} leads {election}{term}, valid for {valid_for_ms} ms"))
         }
         (StatusCode::SERVICE_UNAVAILABLE, false) if name == identity => {

@@ -95,7 +95,7 @@ fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration, t
             Exit::NoAnswer
         }
         status => {
-            let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+            let why = why.map_or_default(|why| format!(": {why}"));
             print_error(&format!("{address} refused with {status}{why}\n"));
             Exit::NoAnswer
         }

@@ -102,7 +102,7 @@ fn render(whole: &Command, lines: &[Line]) -> String {
         .max_term_width(super::HELP_WIDTH)
         .disable_help_flag(true)
         .args(shortened);
-    let after_help = whole.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let after_help = whole.get_after_help().map_or_default(ToString::to_string);
     // clap would break a long example into two commands.
     let (_, examples) = after_help.split_once("Examples:").expect("the help ends with examples");
     format!(

@@ -6,8 +6,8 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use rustls::crypto::GetRandomFailed;
-use rustls::crypto::ring::default_provider;
+use ring::error::Unspecified;
+use ring::rand::{SecureRandom as _, SystemRandom};
 use signal_hook::consts::SIGINT;
 use signal_hook::low_level::emulate_default_handler;
 use thiserror::Error;
@@ -33,8 +33,8 @@ pub(super) enum StartError {
 
 pub(super) fn random() -> Result<u128, StartError> {
     let mut bytes = [0; 16];
-    let filled = default_provider().secure_random.fill(&mut bytes);
-    filled.map_err(|GetRandomFailed| StartError::NoRandomness)?;
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled.map_err(|Unspecified| StartError::NoRandomness)?;
     Ok(u128::from_ne_bytes(bytes))
 }
 

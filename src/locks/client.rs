@@ -85,7 +85,7 @@ impl LockClient {
 
     /// The groups of shards that this process has been asked about.
     pub fn group_counts(&self) -> Vec<GroupCounts> {
-        self.0.state().map(|state| state.locks.group_counts(clock::now().boot)).unwrap_or_default()
+        self.0.state().map_or_default(|state| state.locks.group_counts(clock::now().boot))
     }
 
     /// Reads from the store who holds this lock, or all locks. Ends within [`REPLY_TIMEOUT`].

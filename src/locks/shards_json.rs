@@ -126,7 +126,7 @@ impl GroupJson {
         let records: Vec<_> = members.iter().filter(|(slot, _)| slot.name == name).collect();
         let member = |(slot, member): &(Slot, Claim)| {
             let note = member.note_in(slot.index, records.iter().map(|(_, record)| record));
-            let (state, failing) = note.map(|note| (note.state, note.failing)).unwrap_or_default();
+            let (state, failing) = note.map_or_default(|note| (note.state, note.failing));
             let shards = by_member.remove(&Some(slot.index)).into_iter().flatten();
             let own = shards.filter(|(_, shard)| member.is_of_process_of(shard, store));
             MemberJson {

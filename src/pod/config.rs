@@ -21,7 +21,7 @@ pub struct OwnPod {
 impl OwnPod {
     /// The start of a shell command that runs this program in this container.
     pub(crate) fn kubectl_exec(&self) -> String {
-        let namespace = self.namespace.as_ref().map(|name| format!(" -n {}", shell_word(name))).unwrap_or_default();
+        let namespace = self.namespace.as_ref().map_or_default(|name| format!(" -n {}", shell_word(name)));
         // The charts and the component give the container this name.
         let container = shell_word(self.container.as_deref().unwrap_or("bellwether"));
         let program = std::env::current_exe().unwrap_or_else(|_| "bellwether".into());

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::events::v1::Event;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
@@ -16,9 +16,8 @@ use crate::clock;
 use crate::election::Role;
 use crate::ids::{Identity, Term};
 use crate::input::printable;
-use crate::stores::kubernetes::ApiCode;
+use crate::stores::kubernetes::{ApiCode, micro_time};
 use crate::time::WallTime;
-use crate::timestamps::timestamp;
 
 /// How many events wait for the API server: enough for a few changes of leader during an outage. Later ones are
 /// dropped, because the log says more about such an outage.
@@ -188,7 +187,7 @@ fn event(pending_event: &PendingEvent, identity: &Identity, pod: &PodMetadata, n
             ..ObjectMeta::default()
         },
         action: Some("Lead".into()),
-        event_time: Some(MicroTime(timestamp(pending_event.at))),
+        event_time: Some(micro_time(pending_event.at)),
         note: Some(pending_event.note.clone()),
         reason: Some("LeaderElection".into()),
         regarding: Some(ObjectReference {

@@ -10,8 +10,8 @@ use super::revision::TemplateRevision;
 use crate::election::Role;
 use crate::ids::{Epoch, Revision, Term};
 use crate::protections::Sabotage;
+use crate::stores::kubernetes::wall_time_of;
 use crate::time::WallTime;
-use crate::timestamps::wall_time;
 
 /// The name of this program in a pod's `managedFields`.
 pub(super) const FIELD_MANAGER: &str = "bellwether";
@@ -101,8 +101,8 @@ impl PodMetadata {
             seen_term: annotation.and_then(|text| parse_term(text)),
             term_text: annotation.cloned(),
             cost: DeletionCost::read(metadata, &labels.role_key),
-            created: metadata.creation_timestamp.as_ref().and_then(|at| wall_time(at.0)),
-            ends_by: metadata.deletion_timestamp.as_ref().and_then(|at| wall_time(at.0)),
+            created: metadata.creation_timestamp.as_ref().and_then(wall_time_of),
+            ends_by: metadata.deletion_timestamp.as_ref().and_then(wall_time_of),
             life: PodLife::read(metadata),
         })
     }

@@ -16,9 +16,8 @@ use super::backoff::ApiBackoff;
 use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
 use super::report::{KubernetesReport, PodLife};
 use crate::election::PodCondition;
-use crate::stores::kubernetes::{ApiFault, ApiOperation, Clients, with_timeout};
+use crate::stores::kubernetes::{ApiFault, ApiOperation, Clients, wall_time_of, with_timeout};
 use crate::time::WallTime;
-use crate::timestamps::wall_time;
 
 /// The kind of all calls in this file, for logs and metrics.
 const OPERATION: ApiOperation = ApiOperation::Status;
@@ -146,7 +145,7 @@ pub(super) struct ContainerStatus {
 impl ContainerStatus {
     /// `None` unless it runs.
     pub(super) fn started_at(&self) -> Option<WallTime> {
-        wall_time(self.state.running.as_ref()?.started_at.as_ref()?.0)
+        wall_time_of(self.state.running.as_ref()?.started_at.as_ref()?)
     }
 }
 

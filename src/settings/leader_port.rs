@@ -46,7 +46,7 @@ pub(super) fn parse_port(
     environment: &ProcessEnvironment,
     faults: &mut Faults,
 ) -> Option<LeaderPortConfig> {
-    let only_for_port = Some(&*flags.advertise).filter(|_| !related.failover_time.is_set());
+    let only_for_port = (!related.failover_time.is_set()).then_some(&*flags.advertise);
     let of_candidates = [&*flags.forward].into_iter().chain(only_for_port);
     let Some(given) = flags.leader_port.text().filter(|it| !is_of_a_service(&flags.leader_port, it, environment))
     else {

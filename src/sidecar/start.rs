@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use futures_util::future::OptionFuture;
-use rustls::crypto::GetRandomFailed;
-use rustls::crypto::ring::default_provider;
+use ring::error::Unspecified;
+use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
@@ -258,6 +258,6 @@ pub(super) fn random() -> Result<u64, SidecarError> {
 
 fn random_bytes<const COUNT: usize>() -> Result<[u8; COUNT], SidecarError> {
     let mut bytes = [0; COUNT];
-    default_provider().secure_random.fill(&mut bytes).map_err(|GetRandomFailed| SidecarError::NoRandomness)?;
+    SystemRandom::new().fill(&mut bytes).map_err(|Unspecified| SidecarError::NoRandomness)?;
     Ok(bytes)
 }

@@ -99,7 +99,7 @@ impl fmt::Display for GuardianOrder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Until(Deadline { stop_at, kill_at, wall_bound, wall_tolerance }) => {
-                let tolerance = wall_tolerance.map(|nanos| format!(" {nanos}")).unwrap_or_default();
+                let tolerance = wall_tolerance.map_or_default(|nanos| format!(" {nanos}"));
                 writeln!(f, "until {} {} {wall_bound}{tolerance}", stop_at.nanos(), kill_at.nanos())
             }
             Self::Signal(number) => writeln!(f, "signal {number}"),

@@ -31,6 +31,7 @@ pub mod lock_key;
 mod record_lock;
 mod store_settings;
 
+pub mod crypto;
 mod patience;
 mod pem;
 mod random;

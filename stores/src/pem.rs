@@ -169,7 +169,6 @@ fn parse_fault(text: &[u8], error: &PemError) -> FileFault {
 #[cfg(test)]
 mod tests {
     use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-    use rustls::crypto::ring::default_provider;
 
     use super::*;
 
@@ -243,7 +242,7 @@ mod tests {
         let leaf = params.signed_by(&key, &issuer).expect("the CA can sign the certificate");
         let chain = vec![issuer.der().clone(), leaf.der().clone()];
         let private = PrivateKeyDer::from_pem_slice(key.serialize_pem().as_bytes()).expect("the key can be parsed");
-        let pair_of = |chain| certified_key(chain, &private, &default_provider());
+        let pair_of = |chain| certified_key(chain, &private, &crate::crypto::provider());
         let certified = pair_of(chain.clone()).unwrap_or_else(|_| panic!("the leaf certificate was not found"));
         assert_eq!(certified.cert[0], *leaf.der());
         assert!(matches!(pair_of(chain[..1].to_vec()), Err(PairFault::Mismatch)));

@@ -121,7 +121,7 @@ fn link(command: &str) -> String {
 }
 
 fn text(help: Option<&impl ToString>) -> String {
-    help.map(ToString::to_string).unwrap_or_default()
+    help.map_or_default(ToString::to_string)
 }
 
 /// clap removes the full stop of a first paragraph.

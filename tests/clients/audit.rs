@@ -69,7 +69,7 @@ fn control_the_audit_finds_each_fault_in_given_events() -> Result<()> {
             lines.split(", ").map(|it| Event::parse(&it.replacen(' ', "000 ", 1))).collect::<Result<Vec<_>>>()
         };
         let (a, b) = (parse("10 asking, 20 start 5 0, 30 valid 0, 40 valid 0, 50 told 0")?, parse(of_b)?);
-        Ok(audit(&[(Worker::A, &a), (Worker::B, &b)]).err().map(|error| format!("{error:#}")).unwrap_or_default())
+        Ok(audit(&[(Worker::A, &a), (Worker::B, &b)]).err().map_or_default(|error| format!("{error:#}")))
     };
     ensure!(finding("41 start 5 0, 42 valid 0, 43 told 0, 44 start 6 0, 45 valid 0")?.is_empty());
     ensure!(finding("34 start 4 1, 35 valid 1")?.is_empty());

@@ -61,7 +61,7 @@ impl Deployment<'_> {
 
     fn start(&mut self, worker: Worker) -> Result<()> {
         // The five working days end today, so that today's run is always the one before the weekend.
-        let today = Timestamp::now().to_zoned(TimeZone::UTC).weekday();
+        let today = Timestamp::now().to_zoned_datetime(TimeZone::UTC).weekday();
         let days: Vec<_> = today.cycle_reverse().take(5).map(|day| day.to_monday_one_offset().to_string()).collect();
         let mut command = java("Replica", Some(self.spring_boot))?;
         command.arg(format!("--workdays={}", days.join(",")));

@@ -73,7 +73,7 @@ impl Adapter {
 
     pub fn new(config: &EtcdConfig, identity: &str) -> Result<Self> {
         // Like `main`. If it is already installed, the error does not matter.
-        let _installed_already = rustls::crypto::ring::default_provider().install_default();
+        let _installed_already = bellwether::stores::crypto::provider().install_default();
         let timings = Timings::new(TimingsRequest::default()).map_err(|faults| anyhow::anyhow!("{faults:?}"))?;
         let etcd = Etcd::new(config, &lock_key(), &Identity::new(identity), &timings)?;
         Ok(Self { etcd, connections: 0, next_id: 0, earlier: VecDeque::new() })

@@ -18,7 +18,7 @@ pub fn play(plan: &Plan) -> Result<()> {
 fn play_here(plan: &Plan) -> Result<()> {
     let outcome = run_on_its_store(plan).map(drop);
     let Some(protection) = plan.sabotage else { return outcome };
-    let found = outcome.err().map(|error| format!("{error:#}")).unwrap_or_default();
+    let found = outcome.err().map_or_default(|error| format!("{error:#}"));
     let wanted = if plan.load.is_some() { TWO_HOLDERS } else { TWO_LEADERS };
     ensure!(found.contains(wanted), "the control {protection} has not found {wanted}. {found}");
     Ok(())

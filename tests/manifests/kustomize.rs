@@ -90,7 +90,7 @@ pub fn build_files(files: &[(&str, &str)]) -> Result<Objects> {
 
 /// The names in a list of containers, volumes, … in order.
 pub fn names(list: &Value) -> Vec<&str> {
-    list.as_array().map(|items| items.iter().filter_map(|item| item["name"].as_str()).collect()).unwrap_or_default()
+    list.as_array().map_or_default(|items| items.iter().filter_map(|item| item["name"].as_str()).collect())
 }
 
 /// The item of this name in such a list.

@@ -93,7 +93,7 @@ pub fn gaps(results: &Results) -> Option<Vec<Gaps>> {
     let (locks, stops, crashes) =
         (results.locks.as_ref()?, &results.failover.on_disk()?.trials, &results.failover.crash);
     let times = |all: &[(Elector, Trials)], who| {
-        all.iter().find(|(it, _)| *it == who).map(|(_, trials)| trials.times(Origin::Signal)).unwrap_or_default()
+        all.iter().find(|(it, _)| *it == who).map_or_default(|(_, trials)| trials.times(Origin::Signal))
     };
     let all = ELECTORS.map(|who| {
         let other = only_in(locks, who);
@@ -148,7 +148,7 @@ fn idle(costs: &Costs, locks: &Locks) -> String {
         vec![
             ("", name(who)),
             ("Resident memory, MiB", three_digits(mebibytes(resident))),
-            ("CPU, % of a core", cpu.map(three_digits).unwrap_or_default()),
+            ("CPU, % of a core", cpu.map_or_default(three_digits)),
         ]
     });
     let image = costs.image_bytes.map(|bytes| format!("Image size: {} MB.", three_digits(megabytes(bytes))));

@@ -180,7 +180,7 @@ pub fn rates(results: &[PortResult], is_shown: fn(&str) -> bool) -> String {
 /// The table of the times of new connections.
 pub fn newcomers(results: &[PortResult]) -> String {
     table(results, |it| {
-        let [ours, haproxy] = it.newcomers.each_ref().map(|times| times.median().map(written).unwrap_or_default());
+        let [ours, haproxy] = it.newcomers.each_ref().map(|times| times.median().map_or_default(written));
         vec![("protocol", format!("{}, {}", it.protocol, it.way())), ("Bellwether", ours), ("HAProxy", haproxy)]
     })
 }

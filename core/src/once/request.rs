@@ -225,8 +225,7 @@ impl JobRequest {
                 }
             }
             JobTask::Start { ask, may_begin } => {
-                let mut seen =
-                    read.as_ref().map(|it| memory.history.observe(&self.job, it, now.boot)).unwrap_or_default();
+                let mut seen = read.as_ref().map_or_default(|it| memory.history.observe(&self.job, it, now.boot));
                 seen.changed_while_watched = ask.retry_failed && memory.history.watch(&self.job, ask.run);
                 seen.is_ungranted = read.as_ref().is_some_and(|it| memory.ungranted.is_free_for(&self.job, it, ask));
                 match rules::ask(&memory.me, ask, seen, now.wall) {

@@ -101,7 +101,7 @@ fn leading_term(shared: &Shared) -> Result<Term, Refusal> {
     let view = shared.view();
     let snapshot = shared.snapshot(&view);
     snapshot.leading().map(|leading| leading.term).ok_or_else(|| {
-        let why = snapshot.not_leading().map(NotLeading::sentence).unwrap_or_default();
+        let why = snapshot.not_leading().map_or_default(NotLeading::sentence);
         Refusal::new(StatusCode::CONFLICT, format!("{} does not lead: {why}", shared.info.identity))
     })
 }

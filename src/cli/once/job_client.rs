@@ -192,9 +192,9 @@ async fn post(address: &ApiAddress, path: &str) -> Result<HttpAnswer, AskError> 
 /// The request as every sidecar with jobs understands it.
 fn path(job: &JobName, question: &StartRequest) -> String {
     let StartRequest { run, every, slot, keep_alive, .. } = question;
-    let slot = slot.map(|slot| format!("&slot={}", timestamp(slot))).unwrap_or_default();
+    let slot = slot.map_or_default(|slot| format!("&slot={}", timestamp(slot)));
     let keep_alive =
-        keep_alive.map(|it| format!("&ttl={}&take_over={}", HumanDuration(it.ttl()), it.take_over)).unwrap_or_default();
+        keep_alive.map_or_default(|it| format!("&ttl={}&take_over={}", HumanDuration(it.ttl()), it.take_over));
     format!("/once/{job}?run={run}&every={}{slot}{keep_alive}", HumanDuration(every.interval()))
 }
 

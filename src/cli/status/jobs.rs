@@ -45,7 +45,7 @@ pub fn row(run: &RunJson, style: Style) -> [String; 4] {
 
 fn result(run: &RunJson) -> String {
     let took = run.ended_at.as_deref().and_then(|ended| took(&run.taken_at, ended));
-    let took = took.map(|took| format!(" after {}", HumanDuration(took))).unwrap_or_default();
+    let took = took.map_or_default(|took| format!(" after {}", HumanDuration(took)));
     match (run.exit_code, run.trouble.as_deref(), &run.renewed_at) {
         (Some(code), _, _) => format!("exit code {code}{took}"),
         (None, Some("lost"), Some(renewed)) => format!("lost: not renewed since {}", printable(renewed)),

@@ -58,7 +58,7 @@ impl ElectionList {
         let runs = self.elections.iter().flat_map(|it| it.jobs.iter().map(|run| (printable(&it.election), run)));
         let of_elections =
             elections.iter().flat_map(|it| it.notes.iter().map(|note| format!("{}: {note}", it.election)));
-        let place = self.namespace.as_ref().map(|it| format!(" in the namespace {it}")).unwrap_or_default();
+        let place = self.namespace.as_ref().map_or_default(|it| format!(" in the namespace {it}"));
         Page {
             facts: Vec::new(),
             notes: of_elections

@@ -123,7 +123,7 @@ impl Known {
         let mut header = Vec::new();
         header.extend(self.failure.iter().flat_map(|why| screen.wrapped("Error", &format!("no answer: {why}"))));
         header.push(labelled("Read", &format!("{read}; Ctrl-C ends")));
-        let page = self.status.as_ref().map(|(status, _)| status.page(style)).unwrap_or_default();
+        let page = self.status.as_ref().map_or_default(|(status, _)| status.page(style));
         print(&screen.draw(&screen.lay_out(&header, &page)));
     }
 

@@ -132,15 +132,10 @@ impl Zone {
         }
         let at = |time| Timestamp::from_second(time).expect("a timestamp holds more than a wall time");
         let offset = |time| i64::from(self.rules.to_offset(at(time)).seconds());
-        let next =
-            |time| self.rules.following(at(time)).next().map_or(i64::MAX, |change| change.timestamp().as_second());
+        let next = self.rules.following(at(time)).next().map_or(i64::MAX, |change| change.timestamp().as_second());
         let last = self.rules.preceding(at(time + 1)).next().map_or(i64::MIN, |change| change.timestamp().as_second());
-        let mut start = last.clamp(ALL_TIME.start, time);
-        // Going back, jiff can miss the change at which a zone got its present rules. Going forward it finds it.
-        while (start + 1..=time).contains(&next(start)) {
-            start = next(start);
-        }
-        let end = next(time).clamp(time + 1, ALL_TIME.end);
+        let start = last.clamp(ALL_TIME.start, time);
+        let end = next.clamp(time + 1, ALL_TIME.end);
         Some(Period { start, end, offset: offset(time), offset_before: offset(start - 1) })
     }
 }

@@ -88,7 +88,7 @@ impl Reporter {
     }
 
     pub(super) fn lock_without_lease(&mut self, key: &WatchTarget, holder: &Identity, now: Instant) {
-        let key = self.lock_key.as_ref().map(|lock| lock.of(key)).unwrap_or_default();
+        let key = self.lock_key.as_ref().map_or_default(|lock| lock.of(key));
         if !self.should_log_fault(LastingFault::LockWithoutLease, now) {
             return;
         }

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use rustls::ClientConfig;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use super::error::{EtcdError, call_error};
 use super::{ClientCertificate, EtcdConfig, PasswordSource, TlsConfig, read_password};
+use crate::crypto;
 use crate::election::etcd::{CallError, CallErrorKind};
 use crate::files::FileFault;
 use crate::pem::{PairFault, certified_key, read_certificates, read_key, root_store};
@@ -82,7 +82,7 @@ impl TlsMaterial {
 
     fn setup(&self) -> Result<TlsSetup, EtcdError> {
         let roots = root_store(&self.authorities).map_err(in_file(CA_FLAG, &self.ca_file))?;
-        let provider = Arc::new(default_provider());
+        let provider = Arc::new(crypto::provider());
         let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .expect("ring has the suites of TLS 1.2 and 1.3")

@@ -214,7 +214,7 @@ impl Endpoint {
     }
 
     pub(super) fn response_time(&self) -> ResponseTime {
-        self.channel.in_use().map(|connection| connection.response_time()).unwrap_or_default()
+        self.channel.in_use().map_or_default(|connection| connection.response_time())
     }
 
     /// It is true only for the first caller.

@@ -109,7 +109,7 @@ async fn pages(session: &Session) -> Body {
     // Without `serializable`, the member would need an answer from the other members.
     let (version, health) = tokio::join!(version_page(session), session.page("/health?serializable=true"));
     let reason = health.and_then(|(_, page)| serde_json::from_slice::<HealthPage>(&page).ok()).map(|page| page.reason);
-    Body::Probed { version, alarms: reason.map(|reason| alarms(&reason)).unwrap_or_default() }
+    Body::Probed { version, alarms: reason.map_or_default(|reason| alarms(&reason)) }
 }
 
 async fn version_page(session: &Session) -> Option<String> {

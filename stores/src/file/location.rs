@@ -200,7 +200,7 @@ mod tests {
             origin: Origin::Default,
             copies: None,
         };
-        let fault = |name| location(name).open().err().map(|fault| fault.to_string()).unwrap_or_default();
+        let fault = |name| location(name).open().err().map_or_default(|fault| fault.to_string());
         assert_eq!(fault("own"), "");
         symlink("own", tmp.path().join("link")).expect("the folder is writable");
         assert!(fault("link").contains("is a symbolic link; stop all replicas"), "{}", fault("link"));

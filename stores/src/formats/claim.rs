@@ -144,7 +144,7 @@ pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
 
 /// Checks the parts of a stored slot.
 pub(crate) fn slot_of(space: Space, name: &str, index: u16) -> Option<Slot> {
-    Some(Slot { name: LockName::parse(name).ok()?.in_space(space), index }).filter(|_| index < space.slots_max())
+    (index < space.slots_max()).then_some(Slot { name: LockName::parse(name).ok()?.in_space(space), index })
 }
 
 /// Reads `<hash>.<index>`, as a Lease and a file have it in their names. Each slot has only one spelling.

@@ -7,12 +7,12 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hyper::Uri;
 use kube::Config;
 use kube::config::{AuthInfo, Context, Kubeconfig, KubeconfigError};
-use rustls::crypto::ring;
 use secrecy::ExposeSecret;
 
 use super::plugin;
 use super::proxy::is_behind_proxy;
 use super::token::{Token, inline_token};
+use crate::crypto;
 use crate::files::{self, FileFault, FilePosition};
 use crate::pem::{self, PairFault};
 
@@ -209,7 +209,7 @@ fn load_client_certificate(user: &mut AuthInfo) -> Result<(), FileFault> {
     };
     let chain = pem::certificates_in(&certificate).map_err(of_certificate)?;
     let private = pem::key_in(&key).map_err(of_key)?;
-    pem::certified_key(chain, &private, &ring::default_provider()).map_err(|fault| match fault {
+    pem::certified_key(chain, &private, &crypto::provider()).map_err(|fault| match fault {
         PairFault::Certificate(fault) => of_certificate(fault),
         PairFault::Key(fault) => of_key(fault),
         PairFault::Mismatch => {

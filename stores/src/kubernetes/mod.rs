@@ -8,6 +8,7 @@ mod kubeconfig;
 mod plugin;
 mod proxy;
 mod server_clock;
+mod times;
 mod token;
 mod transport;
 
@@ -15,5 +16,6 @@ pub use self::access::{ClientCache, with_timeout};
 pub use self::client::{ApiServerAccess, Clients, OwnObject};
 pub use self::fault::{ApiCode, ApiFault, ApiOperation};
 pub use self::kubeconfig::KubeconfigFile;
+pub use self::times::{micro_time, wall_time_of};
 pub(crate) use self::transport::{ATTEMPT_TIMEOUT, AttemptTimeout};
 pub use server_clock::ServerClock;

@@ -97,7 +97,7 @@ fn run(plugin: &ExecConfig, has_terminal: bool, limit: Duration) -> Result<Login
 
 fn output_of(plugin: &ExecConfig, is_interactive: bool, limit: Duration) -> Result<Output, String> {
     let cannot_start = |error: io::Error| {
-        let hint = plugin.install_hint.as_deref().map(|hint| format!(". {}", one_line(hint))).unwrap_or_default();
+        let hint = plugin.install_hint.as_deref().map_or_default(|hint| format!(". {}", one_line(hint)));
         format!("cannot be started: {error}; install it, or correct its command{hint}")
     };
     let child = command(plugin, is_interactive).spawn().map_err(cannot_start)?;

@@ -16,7 +16,7 @@ pub(super) async fn servers(config: &LeaseConfig, request: &CheckRequest) -> Fin
     let Some(clients) = found.require(Topic::Settings, clients) else { return found };
     try_server(&leases, &clients, request, &mut found).await;
     // The whole URL can contain a password.
-    let port = clients.url.port().map(|port| format!(":{port}")).unwrap_or_default();
+    let port = clients.url.port().map_or_default(|port| format!(":{port}"));
     Findings::of_servers(vec![(format!("{}{port}", clients.url.host().unwrap_or_default()), found)])
 }
 

@@ -14,7 +14,7 @@ use crate::election::{
 };
 use crate::formats::note::{LeaderJson, RankJson, SuccessorJson};
 use crate::ids::{Epoch, Identity, PodRevision, Revision, Server, Uid};
-use crate::kubernetes::{ApiCode, ApiFault};
+use crate::kubernetes::{ApiCode, ApiFault, wall_time_of};
 use crate::time::WallTime;
 use crate::timestamps::timestamp;
 
@@ -115,7 +115,7 @@ pub(super) fn renewed_at(object: &DynamicObject) -> Option<Timestamp> {
     let renewals = object.managed_fields().iter().filter(|entry| {
         entry.fields_v1.as_ref().is_some_and(|fields| fields.0.pointer("/f:spec/f:renewTime").is_some())
     });
-    renewals.filter_map(|entry| Some(entry.time.as_ref()?.0)).max()
+    renewals.filter_map(|entry| wall_time_of(entry.time.as_ref()?)).max().map(timestamp)
 }
 
 /// Reads the annotation. Text that cannot be read comes from another program and counts as empty.

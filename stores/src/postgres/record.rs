@@ -64,7 +64,7 @@ pub(super) fn record_json(spec: &RecordSpec, note: &RecordNote) -> String {
         renewed_at: spec.renewed.map(timestamp),
         transitions: spec.transitions,
         term_holder: note.term.as_ref().map(|term| term.holder.as_str().to_owned()),
-        leader: note.term.as_ref().map(LeaderJson::of).unwrap_or_default(),
+        leader: note.term.as_ref().map_or_default(LeaderJson::of),
         standbys: note.standbys.iter().map(standby).collect(),
         successor: note.successor.as_ref().map(Into::into),
         lease_change: note.lease_change.map(|change| LeaseChangeJson {

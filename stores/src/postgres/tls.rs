@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use rustls::ClientConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tracing::{info, warn};
@@ -14,6 +13,7 @@ use super::certificate::Verifier;
 use super::failure::{PostgresError, Remedy};
 use super::host::Host;
 use super::parameters::Parameters;
+use crate::crypto;
 use crate::files::FileFault;
 use crate::input::{Faults, Setting, printable, redacted_path};
 use crate::pem::{PairFault, certified_key, read_certificates, read_key, root_store};
@@ -176,7 +176,7 @@ impl TlsSettings {
                 Some(read.map_err(|fault| (file, fault))?)
             }
         };
-        let provider = Arc::new(default_provider());
+        let provider = Arc::new(crypto::provider());
         let verifier =
             Verifier { trusted, checks_name: self.mode == SslMode::VerifyFull, provider: Arc::clone(&provider) };
         let mut config = ClientConfig::builder_with_provider(provider)
@@ -200,7 +200,7 @@ fn system_authorities() -> Vec<CertificateDer<'static>> {
 fn read_pair<'a>(certificate: &'a NamedFile, key: &'a NamedFile) -> Result<Arc<CertifiedKey>, Unusable<'a>> {
     let chain = read_certificates(&certificate.path).map_err(|fault| (certificate, fault))?;
     let private = read_key(&key.path).map_err(|fault| (key, fault))?;
-    certified_key(chain, &private, &default_provider()).map_err(|fault| match fault {
+    certified_key(chain, &private, &crypto::provider()).map_err(|fault| match fault {
         PairFault::Certificate(fault) => (certificate, fault),
         PairFault::Key(fault) => (key, fault),
         PairFault::Mismatch => (key, FileFault::whole("is not the key of sslcert; give the key it was issued for")),

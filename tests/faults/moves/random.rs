@@ -171,7 +171,7 @@ mod soak {
     #[cfg(feature = "sabotage")]
     fn pauses_find(protection: &'static str, lock: Lock, violations: &[&str]) -> Result<()> {
         let plan = Plan { sabotage: Some(protection), trials: 200, ..plan(lock, &[PAUSED])? };
-        let found = play(&plan, Path::new(BINARY)).err().map(|error| format!("{error:#}")).unwrap_or_default();
+        let found = play(&plan, Path::new(BINARY)).err().map_or_default(|error| format!("{error:#}"));
         ensure!(violations.iter().any(|it| found.contains(it)), "{protection} has not found {violations:?}. {found}");
         Ok(())
     }

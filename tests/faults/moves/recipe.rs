@@ -58,7 +58,7 @@ async fn it_shares_the_lock_with(standbys: usize, timings: &[&str]) -> Result<()
     let claims = async { anyhow::Ok((claim(&etcd).await?, Moment::now())) };
     let ((), (lease, won)) = tokio::try_join!(moves_and_stops, claims)?;
     for answer in group.leading_answers("first")? {
-        let valid_for = answer.sample.leading().map(|it| it.valid_for).unwrap_or_default();
+        let valid_for = answer.sample.leading().map_or_default(|it| it.valid_for);
         ensure!(answer.sample.sent.after(valid_for) <= won, "{NAME} has the lock while this is valid: {answer:?}");
     }
 

@@ -75,8 +75,7 @@ fn shards_move_when_their_owner_has_stopped_and_not_before() -> Result<()> {
     let mut b = Member::join(&second, "b", 4)?;
     a.wait_for(2)?;
     ensure!(a.shards.iter().all(|(index, term)| before[index] == *term));
-    let (process, number) =
-        a.version.split_once('-').map(|(one, other)| (one.to_owned(), other.to_owned())).unwrap_or_default();
+    let (process, number) = a.version.split_once('-').map_or_default(|(one, other)| (one.to_owned(), other.to_owned()));
     for version in [old_version, format!("1-{number}"), format!("{process}-999"), "nonsense".into()] {
         a.ask(&format!("&stopped={version}"))?;
     }

@@ -102,7 +102,7 @@ pub fn settings_of(admin: &ApiClient, pod: &Value, container: &Value) -> Result<
             None if field.is_empty() => settings
                 .iter()
                 .fold(text(&variable["value"]), |value, (name, known)| value.replace(&format!("$({name})"), known)),
-            None => pod.pointer(&format!("/{}", field.replace('.', "/"))).map(text).unwrap_or_default(),
+            None => pod.pointer(&format!("/{}", field.replace('.', "/"))).map_or_default(text),
         };
         settings.insert(text(&variable["name"]), value);
     }

@@ -223,5 +223,5 @@ fn has_no_body(head: &str) -> bool {
 /// With a space before it. It is empty for anything but a known status.
 fn usual_reason(status: &str) -> String {
     let reason = status.parse().ok().and_then(|status: StatusCode| status.canonical_reason());
-    reason.map(|reason| format!(" {reason}")).unwrap_or_default()
+    reason.map_or_default(|reason| format!(" {reason}"))
 }

@@ -141,7 +141,7 @@ impl Http2 {
             let (sending, reading) = (Sending::Head(respond), Reading::Body(body));
             self.streams.push(Stream { socket, sending, has_sent_all: false, reading });
             let target = head.uri.path_and_query().map_or("", |target| target.as_str());
-            let host = head.uri.authority().map(|host| format!("; host: {host}")).unwrap_or_default();
+            let host = head.uri.authority().map_or_default(|host| format!("; host: {host}"));
             return Ok(head_of(format!("{} {target}{host}", head.method), &head.headers));
         }
         let position = unread.or(self.streams.len().checked_sub(1)).context("there is a stream")?;

@@ -34,10 +34,7 @@ fn serve(cgroups: &Cgroups) -> Result<ExitCode> {
     let command =
         outsider(&program).args(words).env(name, value).spawn().with_context(|| format!("cannot start {program}"))?;
     let status = cluster.serve(command)?;
-    #[expect(clippy::print_stdout, reason = "this is what they were measured for")]
-    {
-        println!("{}", cluster.results());
-    }
+    println!("{}", cluster.results());
     // A command that was killed has no exit code.
     Ok(ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1)))
 }

@@ -70,7 +70,7 @@ impl Member {
 
     /// The samples since the last call.
     pub fn take_samples(&self) -> Vec<Sample> {
-        self.poller.as_ref().map(Poller::take).unwrap_or_default()
+        self.poller.as_ref().map_or_default(Poller::take)
     }
 
     fn log(&self) -> Vec<String> {

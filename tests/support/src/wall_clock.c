@@ -12,14 +12,14 @@
 #include <time.h>
 #include <unistd.h>
 
-static const int64_t second = 1000000000;
+static constexpr int64_t second = 1'000'000'000;
 static const volatile int64_t *offset;
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
 
-__attribute__((constructor)) static void begin(void) {
+[[gnu::constructor]] static void begin() {
   const char *path = getenv("WALL_CLOCK_OFFSET");
   int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-  void *map = file < 0 ? MAP_FAILED : mmap(NULL, sizeof *offset, PROT_READ, MAP_SHARED, file, 0);
+  void *map = file < 0 ? MAP_FAILED : mmap(nullptr, sizeof *offset, PROT_READ, MAP_SHARED, file, 0);
   real_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
   if (map == MAP_FAILED || !real_clock_gettime) {
     fprintf(stderr, "wall clock: cannot map the offset\n");
@@ -48,8 +48,7 @@ int clock_gettime(clockid_t clock, struct timespec *result) {
   return 0;
 }
 
-int gettimeofday(struct timeval *restrict result, void *restrict zone) {
-  (void)zone;
+int gettimeofday(struct timeval *restrict result, [[maybe_unused]] void *restrict zone) {
   struct timespec now;
   shifted(&now);
   result->tv_sec = now.tv_sec;

@@ -30,7 +30,7 @@ impl WallClock {
         let directory = TempDir::with_prefix("bellwether-wall-clock-")?;
         let source = directory.path().join("wall_clock.c");
         fs::write(&source, SHIM)?;
-        let arguments = ["-O1", "-Wall", "-Werror", "-shared", "-fPIC", "-o"].map(Into::into);
+        let arguments = ["-std=gnu23", "-O1", "-Wall", "-Werror", "-shared", "-fPIC", "-o"].map(Into::into);
         let library = directory.path().join("wall_clock.so");
         let last = [library.into_os_string(), source.into_os_string(), "-ldl".into()];
         tools::run(&tools::program("cc")?, &[arguments.as_slice(), last.as_slice()].concat(), "")?;

@@ -28,8 +28,8 @@ fn failovers(deputies: &Deputies) -> String {
         let mut row = vec![("", who.to_string()), ("Trials", trials.to_string())];
         row.extend(losses.iter().map(|(loss, times)| (title(*loss), percentile(times, 50.0))));
         let longest = losses.iter().filter_map(|(_, times)| times.percentile(100.0)).max();
-        row.push(("Longest", longest.map(written).unwrap_or_default()));
-        row.push(("All replicas killed", deputies.total_loss(*who).map(written).unwrap_or_default()));
+        row.push(("Longest", longest.map_or_default(written)));
+        row.push(("All replicas killed", deputies.total_loss(*who).map_or_default(written)));
         row
     })
 }
@@ -47,10 +47,7 @@ fn outages(deputies: &Deputies) -> String {
 fn interruptions(all: impl Iterator<Item = Disturbance> + Clone) -> Row {
     let terms: Option<usize> = all.clone().map(|it| it.new_terms).sum();
     let restarts: Option<u64> = all.map(|it| it.restarts).sum();
-    vec![
-        ("New terms", terms.map(whole).unwrap_or_default()),
-        ("Command stopped", restarts.map(whole).unwrap_or_default()),
-    ]
+    vec![("New terms", terms.map_or_default(whole)), ("Command stopped", restarts.map_or_default(whole))]
 }
 
 fn disturbance(first: Row, it: Disturbance) -> Row {

@@ -23,8 +23,8 @@ fn free(it: &FreeLock) -> Vec<(&'static str, String)> {
         ("Lock", it.name.clone()),
         ("Median", percentile(&it.times, 50.0)),
         ("p99", percentile(&it.times, 99.0)),
-        ("Baseline", it.floor.as_ref().map(|floor| percentile(floor, 50.0)).unwrap_or_default()),
-        ("Ratio", it.floor.as_ref().and_then(|floor| ratio(&it.times, floor)).map(three_digits).unwrap_or_default()),
+        ("Baseline", it.floor.as_ref().map_or_default(|floor| percentile(floor, 50.0))),
+        ("Ratio", it.floor.as_ref().and_then(|floor| ratio(&it.times, floor)).map_or_default(three_digits)),
     ]
 }
 

@@ -291,7 +291,7 @@ impl Candidate {
                 self.leadership.on_update(now, update, self.lock.out());
             }
             let mut desired = self.leadership.desired_state();
-            desired.deputy = self.heartbeat.as_ref().map(|heartbeat| heartbeat.desired_state()).unwrap_or_default();
+            desired.deputy = self.heartbeat.as_ref().map_or_default(|heartbeat| heartbeat.desired_state());
             if self.leadership.has_stopped() || !self.lock.set_desired_state(now, desired) {
                 return;
             }

@@ -45,7 +45,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Name {
 async fn name_in_path<S: Send + Sync>(parts: &mut Parts, state: &S, what: &str) -> Result<String, Refusal> {
     let path = <Path<String> as OptionalFromRequestParts<S>>::from_request_parts(parts, state).await;
     let path = path.map_err(|_why| bad_request(format!("the {what}'s name is not UTF-8; percent-encode its UTF-8")))?;
-    Ok(path.map(|Path(name)| name).unwrap_or_default())
+    Ok(path.map_or_default(|Path(name)| name))
 }
 
 pub(super) async fn take_or_keep(

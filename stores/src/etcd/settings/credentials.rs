@@ -1,10 +1,10 @@
 //! Certificates, keys and passwords. They are read once at the start, so that a bad file is refused before it causes a
 //! failure.
 
-use rustls::crypto::ring;
 use rustls::pki_types::ServerName;
 
 use super::EtcdFlags;
+use crate::crypto;
 use crate::etcd::{AuthConfig, ClientCertificate, PasswordSource, TlsConfig, read_password};
 use crate::input::{FaultPhrase, Faults, PASSWORD_VARIABLE, Setting, StoreEnvironment, password_of, redacted_path};
 use crate::pem::{PairFault, certified_key, read_certificates, read_key, root_store};
@@ -47,7 +47,7 @@ fn parse_client_certificate(flags: &EtcdFlags, faults: &mut Faults) -> Option<Cl
         (Some(_), None) => return refuse_alone(cert, key, faults),
         (None, Some(_)) => return refuse_alone(key, cert, faults),
     };
-    match certified_key(chain?, &private_key?, &ring::default_provider()) {
+    match certified_key(chain?, &private_key?, &crypto::provider()) {
         Ok(_) => {}
         Err(PairFault::Certificate(fault)) => drop(faults.file::<()>(cert, &cert_file, Err(fault))),
         Err(PairFault::Key(fault)) => drop(faults.file::<()>(key, &key_file, Err(fault))),

@@ -111,7 +111,7 @@ mod tests {
 
     /// Without a host, the name is not checked.
     fn verify(chain: &[CertificateDer<'_>], root: &Authority, host: Option<&str>, now: u64) -> Result<(), Error> {
-        let provider = Arc::new(crypto::ring::default_provider());
+        let provider = Arc::new(crate::crypto::provider());
         let verifier = Verifier { trusted: Some(certificates(&root.cert_pem)), checks_name: host.is_some(), provider };
         let name = ServerName::try_from(host.unwrap_or("other")).expect("the name is valid");
         let now = UnixTime::since_unix_epoch(Duration::from_secs(now));

@@ -142,7 +142,7 @@ impl Settings {
 
     /// The database and the schema.
     pub(super) fn scope(&self) -> String {
-        let schema = self.schema.as_ref().map(|schema| format!("?schema={schema}")).unwrap_or_default();
+        let schema = self.schema.as_ref().map_or_default(|schema| format!("?schema={schema}"));
         format!("{}{schema}", self.database)
     }
 }

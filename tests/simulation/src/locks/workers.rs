@@ -68,7 +68,8 @@ impl Workers {
         for machine in (0..plan.machines.len()).filter(|_| plan.shards.is_some()) {
             for _ in 0..random.pick(&[1, 1, 2, 3]) {
                 let says_stopped = random.chance(80);
-                let stop_within = Some(random.millis(&[0, 3000, 12_000])).filter(|_| says_stopped && random.chance(70));
+                let limit = random.millis(&[0, 3000, 12_000]);
+                let stop_within = (says_stopped && random.chance(70)).then_some(limit);
                 all.push(Worker { machine, says_stopped, stop_within, plan: 0, life: None, sent: Vec::new() });
             }
         }

@@ -332,7 +332,7 @@ impl<S: Store> World<S> {
         }
         let Notice::Transition { from, to, reason, term } = notice else { return };
         *self.tally.transitions.entry((*from, *to, *reason)).or_default() += 1;
-        let term = term.map(|term| format!(", term {term}")).unwrap_or_default();
+        let term = term.map_or_default(|term| format!(", term {term}"));
         self.note(format!("{node}: {} → {} ({}){term}", from.as_str(), to.as_str(), reason.as_str()));
     }
 

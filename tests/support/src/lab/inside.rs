@@ -129,10 +129,7 @@ fn pass_on(stdout: impl Read) -> Result<()> {
     for line in BufReader::new(stdout).lines() {
         let line = line?;
         if !line.is_empty() && !["test ", "running ", "failures:"].iter().any(|own| line.starts_with(own)) {
-            #[expect(clippy::print_stdout, reason = "the test's own output is where this belongs")]
-            {
-                println!("{line}");
-            }
+            println!("{line}");
         }
     }
     Ok(())

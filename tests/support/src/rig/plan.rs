@@ -104,7 +104,7 @@ impl Plan {
 
     /// All are 0 without a load.
     pub(super) fn amounts(&self) -> Amounts {
-        self.load.map(Load::amounts).unwrap_or_default()
+        self.load.map_or_default(Load::amounts)
     }
 
     /// The plan of `make faults`, from the variables that the Makefile sets. `root` is the folder of the repository.
@@ -143,7 +143,7 @@ impl Plan {
     /// The command that repeats this order of faults.
     pub(super) fn command(&self) -> String {
         let only = if self.only.is_empty() { String::new() } else { format!(" ONLY='{}'", self.only.join(",")) };
-        let control = self.sabotage.map(|name| format!(" CONTROL={name}")).unwrap_or_default();
+        let control = self.sabotage.map_or_default(|name| format!(" CONTROL={name}"));
         let what = match self.load {
             None if self.has_deputy() => "deputy",
             None => "election",

@@ -50,8 +50,8 @@ pub fn describe(faults: &[Strike]) -> String {
 /// A trial in one line: its faults, and their effect.
 pub fn summary(trial: &Trial) -> String {
     let Findings { failovers, leaderless, .. } = trial.seen;
-    let bound = trial.bound.map(|bound| format!(" (bound {bound:.1?})")).unwrap_or_default();
-    let balance = trial.unbalanced.map(|it| format!("; balanced after {:.2} s", it.as_secs_f64())).unwrap_or_default();
+    let bound = trial.bound.map_or_default(|bound| format!(" (bound {bound:.1?})"));
+    let balance = trial.unbalanced.map_or_default(|it| format!("; balanced after {:.2} s", it.as_secs_f64()));
     let (faults, leaderless) = (describe(&trial.faults), leaderless.as_secs_f64());
     format!("{faults}; {failovers} failovers, {leaderless:.2} s without a leader{bound}{balance}")
 }

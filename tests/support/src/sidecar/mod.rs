@@ -303,10 +303,7 @@ impl Sidecar {
 impl Drop for Sidecar {
     fn drop(&mut self) {
         if thread::panicking() {
-            #[expect(clippy::print_stderr, reason = "the failing test's output is where this belongs")]
-            {
-                eprintln!("--- log of {} (pid {}):\n{}\n---", self.identity(), self.pid(), self.log_tail());
-            }
+            eprintln!("--- log of {} (pid {}):\n{}\n---", self.identity(), self.pid(), self.log_tail());
             return;
         }
         let leak = secrets::leak(&[self.log(), self.stdout()].concat());

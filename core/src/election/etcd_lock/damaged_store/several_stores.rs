@@ -226,7 +226,7 @@ impl EtcdLock {
         match event {
             EtcdEvent::Responded { id, .. } => self.direct.endpoint_of(*id).or_else(|| self.pending.endpoint_of(*id)),
             EtcdEvent::KeepAliveResponded { stream, .. } => {
-                let streams = self.held_lease().map(|lease| lease.renewals.streams()).unwrap_or_default();
+                let streams = self.held_lease().map_or_default(|lease| lease.renewals.streams());
                 streams.iter().find(|open| open.id == *stream).map(|open| open.endpoint)
             }
             EtcdEvent::WatchCreated { watch, .. } | EtcdEvent::WatchChanged { watch, .. } => {

@@ -91,7 +91,7 @@ impl EtcdLock {
 
     /// Forgets the lease and everything attached to it. Returns its streams, which the caller must close.
     fn forget_lease(&mut self) -> Vec<KeepAliveStream> {
-        let streams = self.held_lease().map(|lease| lease.renewals.streams()).unwrap_or_default();
+        let streams = self.held_lease().map_or_default(|lease| lease.renewals.streams());
         self.lease = LeaseState::None;
         self.own_key.forget_lease();
         self.campaign.end_unused_time();

@@ -40,7 +40,7 @@ impl Group {
                 turn.delete_dead(slot, claim.clone());
             } else if let Some(of) = by.purpose.of().filter(|_| counts(slot, by)) {
                 let notes = notes.iter().map(|(_, note)| &note.content);
-                let state = claim.content.note_in(slot.index, notes).map(|note| note.state).unwrap_or_default();
+                let state = claim.content.note_in(slot.index, notes).map_or_default(|note| note.state);
                 live.push(Live {
                     id: (by.session, slot.index),
                     identity: by.identity.clone(),

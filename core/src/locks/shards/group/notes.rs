@@ -92,7 +92,7 @@ impl Group {
             {
                 continue;
             }
-            let is_urgent = note.member.is_none() || last.map(|(_, last)| last.state).unwrap_or_default() != note.state;
+            let is_urgent = note.member.is_none() || last.map_or_default(|(_, last)| last.state) != note.state;
             if let Some(at) = retry_at.max(quiet_until.filter(|_| !is_urgent)).filter(|at| now < *at) {
                 due.push(at);
             } else if let Some(index) = self.free_slot(turn) {

@@ -99,7 +99,7 @@ impl Answers {
 
     /// When the member ends. It does not while a request waits.
     pub fn silent_at(&self) -> Option<Instant> {
-        let promised_until = Some(self.promised_until).filter(|_| !Sabotage::NoAnswerWait.is_on());
+        let promised_until = (!Sabotage::NoAnswerWait.is_on()).then_some(self.promised_until);
         self.waiting.is_none().then(|| promised_until.map_or(self.kept_until, |until| until.max(self.kept_until)))
     }
 

@@ -367,7 +367,7 @@ impl Stage {
 
     fn take_effect(&mut self, replica: usize, effect: Effect) {
         let (now, it) = (self.now(), &mut self.replicas[replica]);
-        let open = Some(&mut it.connection).filter(|_| it.reaches_store);
+        let open = it.reaches_store.then_some(&mut it.connection);
         let mut answer = None;
         match effect {
             Effect::Etcd(EtcdEffect::Request(request)) if it.is_refused => {

@@ -145,7 +145,7 @@ impl<S: Store> World<S> {
         self.run_for(PING_INTERVAL, |_| false);
         // A better standby may just have called, and the dismissal is on its way.
         self.nodes[leader].process.as_ref()?.published.deputy.as_ref()?;
-        Some((leader, timings, named(self)?)).filter(|_| self.broken.is_none())
+        self.broken.is_none().then_some((leader, timings, named(self)?))
     }
 
     pub(in crate::world) fn check_removed_standbys(

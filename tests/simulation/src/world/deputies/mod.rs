@@ -167,11 +167,13 @@ impl<S: Store> World<S> {
     pub(crate) fn add_deputies(&mut self, scenario: &Scenario, others: FaultProfile) {
         let mut random = SeededRandom::of(scenario.seed, "deputies");
         let machines = random.pick(&[1, 2, 3, u64::MAX, u64::MAX, u64::MAX]);
+        let without_deputy = random.pick(&[0, 0, 0, 1, 2]);
+        let common_time = random.millis(&FAILOVER_TIMES);
         let mut deputies = Deputies {
             lock: scenario.lock,
             others,
-            without_deputy: random.pick(&[0, 0, 0, 1, 2]),
-            common_time: Some(random.millis(&FAILOVER_TIMES)).filter(|_| random.coin()),
+            without_deputy,
+            common_time: random.coin().then_some(common_time),
             session_ttl: random.pick(&[None, None, Some(3), Some(8), Some(20)]).map(Duration::from_secs),
             members: Vec::new(),
             wires: Wires::new(scenario.seed, self.nodes.len()),

@@ -46,7 +46,7 @@ impl EtcdLock {
     pub fn claim_guard(&self) -> Option<ClaimGuard> {
         // The keys of a short lease move to a long one.
         let ttl = self.last_keep_alive()?.ttl.max(self.lease_ttl());
-        Some(ClaimGuard { place: self.place()?, ttl }).filter(|_| !Sabotage::NoHeldKey.is_on())
+        (!Sabotage::NoHeldKey.is_on()).then_some(ClaimGuard { place: self.place()?, ttl })
     }
 
     /// Since when the lock is free for claims. `None` while it is held, or while a `held` key is in the way.
