@@ -1,7 +1,7 @@
 //! The tests that each package has in its own language.
 
+use std::fs;
 use std::process::Command;
-use std::{env, fs};
 
 use anyhow::{Result, ensure};
 use support::skip;
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::jvm::{STARTS_FAST, tools};
 use crate::recipes::{NO_LIBRARIES, has_libraries, python};
-use crate::runner::{GO_FLAGS, Runner, in_repository, run, with_installed, with_python_package};
+use crate::runner::{GO_FLAGS, Runner, in_repository, run, with_installed};
 
 /// All three tools succeed if they find no test, and then print `without_tests`.
 fn pass(runner: Runner, folder: &str, arguments: &[&str], without_tests: &str) -> Result<()> {
@@ -23,26 +23,6 @@ fn pass(runner: Runner, folder: &str, arguments: &[&str], without_tests: &str) -
 #[test]
 fn the_tests_of_the_python_package_pass() -> Result<()> {
     pass(Runner::Threads, "clients/python", &["-m", "unittest", "discover", "-s", "tests"], "Ran 0 tests")
-}
-
-/// An older Python skips some of them, and no list of skipped tests shows that.
-#[test]
-fn the_tests_of_cancellations_all_run_with_a_new_python() -> Result<()> {
-    let Some(program) = env::var_os("BELLWETHER_PYTHON_NEW") else { return skip("not installed: Python 3.13") };
-    let mut python = Command::new(program);
-    with_python_package(&mut python).args([
-        "-B",
-        "-m",
-        "unittest",
-        "discover",
-        "-s",
-        "tests",
-        "-p",
-        "test_cancellations.py",
-    ]);
-    let printed = run(python.current_dir(in_repository("clients/python")))?;
-    ensure!(printed.trim_end().ends_with("OK") && !printed.contains("Ran 0 tests"), "{printed}");
-    Ok(())
 }
 
 #[test]

@@ -1,14 +1,12 @@
 """Ties one hold to one block of code, in a thread or in an asyncio task."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading
+from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Callable
 
 from ._errors import Error, SettingError, Stopped, log, log_giving_up
 from ._exits import cancellations_behind, follows_interruption, is_interruption, is_success
@@ -106,7 +104,7 @@ class Block:
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
         """Swallows the cancellation that the loss has caused, unless somebody else has cancelled too."""
-        self._is_cancelled = self.is_cancelled(error)
+        self._is_cancelled = self.is_cancelled()
         is_ours = False
         if canceller := self._canceller:
             canceller.leave()
@@ -117,17 +115,9 @@ class Block:
         self._raise_instead(error)
         return is_ours
 
-    def is_cancelled(self, error: BaseException | None) -> bool:
-        """Whether somebody has asked to cancel the work, which ends with this error or none."""
-        return self._is_cancelled or bool(self._canceller and self._canceller.has_stopped(error))
-
-    def may_be_cancelled(self, error: BaseException) -> bool:
-        return self.is_cancelled(error) or bool(self._canceller and self._canceller.may_have_stopped(error))
-
-    def cancel(self, task: asyncio.Task[object]) -> None:
-        """Passes the caller's cancellation on to the task that runs this block."""
-        self._is_cancelled = True
-        task.cancel()
+    def is_cancelled(self) -> bool:
+        """Whether somebody else has asked to cancel the work."""
+        return bool(self._canceller and self._canceller.is_requested())
 
     def _begin(self) -> Hold | None:
         try:
@@ -154,8 +144,6 @@ class Block:
         # The work also gets this error when it awaits a task that was cancelled.
         if self._is_function and not self._canceller:
             return False
-        if sys.version_info < (3, 11):
-            return True
         if self._canceller:
             return self._is_cancelled
         task = current_task()

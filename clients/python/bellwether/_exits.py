@@ -1,7 +1,5 @@
 """Tells an interruption from an end that the work has chosen."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect

@@ -1,12 +1,10 @@
 """The local API of a lone replica, in memory. It replaces only the connection, so the package's real code runs."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import time
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, Literal
 from urllib.parse import parse_qsl, unquote
 
@@ -128,7 +126,7 @@ class Replica:
             who = HERE if is_open else ELSEWHERE
             return 409, {"yours": False, "by": who, "state": "running", "error": f"{who} has this run"}
         runs[run] = "running"
-        slot = datetime.fromtimestamp(holders.now[run].term, timezone.utc)
+        slot = datetime.fromtimestamp(holders.now[run].term, UTC)
         return 200, {"yours": True, "by": HERE, "slot": slot.isoformat()}
 
     def _wake(self) -> None:

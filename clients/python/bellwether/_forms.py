@@ -1,15 +1,12 @@
 """The decorators and context managers, and what a loss means for each."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect
-import sys
 import threading
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Callable, Protocol, TypeVar, cast, overload
+from typing import Any, Concatenate, Protocol, cast, overload
 
 from ._blocks import Block
 from ._errors import SettingError, Stopped, log
@@ -19,32 +16,21 @@ from ._process import command_hash
 from ._rights import Repeat, Right
 from ._settings import check_arguments, check_result, check_work
 from ._stop import Event
-from ._tasks import outlast
-
-if TYPE_CHECKING:
-    from typing_extensions import Concatenate, ParamSpec
-
-    P = ParamSpec("P")
-    Q = ParamSpec("Q")
-    R = TypeVar("R", covariant=True)
-
-    class JobFunction(Protocol[P, R]):
-        __name__: str
-
-        def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
-
-        def again(self, *args: P.args, **kwargs: P.kwargs) -> R:
-            """Repeats the last run, however it has ended. Raises Busy if the sidecar refuses."""
-
-        # A method is bound as usual, but its `again` is not.
-        @overload
-        def __get__(self, instance: None, owner: type, /) -> JobFunction[P, R]: ...
-        @overload
-        def __get__(self: JobFunction[Concatenate[Any, Q], R], instance: object, owner: type, /) -> Callable[Q, R]: ...
 
 
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
+class JobFunction[**P, R](Protocol):
+    __name__: str
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
+
+    def again(self, *args: P.args, **kwargs: P.kwargs) -> R:
+        """Repeats the last run, however it has ended. Raises Busy if the sidecar refuses."""
+
+    # A method is bound as usual, but its `again` is not.
+    @overload
+    def __get__(self, instance: None, owner: type, /) -> JobFunction[P, R]: ...
+    @overload
+    def __get__[**Q](self: JobFunction[Concatenate[Any, Q], R], instance: object, owner: type, /) -> Callable[Q, R]: ...
 
 
 class Form:
@@ -93,9 +79,11 @@ class Job:
         self._new_run, self._repeat, self._stop = new_run, repeat, stop
 
     @overload
-    def __call__(self, work: Callable[P, Coroutine[Any, Any, T]]) -> JobFunction[P, Coroutine[Any, Any, T | None]]: ...
+    def __call__[**P, T](
+        self, work: Callable[P, Coroutine[Any, Any, T]]
+    ) -> JobFunction[P, Coroutine[Any, Any, T | None]]: ...
     @overload
-    def __call__(self, work: Callable[P, T]) -> JobFunction[P, T | None]: ...
+    def __call__[**P, T](self, work: Callable[P, T]) -> JobFunction[P, T | None]: ...
     def __call__(self, work: Callable[..., Any]) -> Any:
         command = command_hash(work)
         job = Form(lambda: self._new_run(self._repeat, command), self._stop)._decorate(work)
@@ -110,7 +98,7 @@ class Scope(Form):
         super().__init__(new_right, stop)
         self._used = threading.Lock()
 
-    def __call__(self, work: F) -> F:
+    def __call__[F: Callable[..., Any]](self, work: F) -> F:
         return cast(F, self._decorate(work))
 
     def __enter__(self) -> Hold:
@@ -169,27 +157,15 @@ class Leadership(Scope):
 
     async def _call_async(self, work: Callable[[], Any]) -> Any:
         last = None
-
-        async def attempt(block: Block) -> Any:
-            nonlocal last
+        while True:
+            block, result = Block(self._new_right(), self._stop, is_function=True), None
             async with block as hold:
                 if hold:
-                    before, last = last, hold
-                    with _forgiving(block, hold, before):
-                        return await work()
-            return None
-
-        while True:
-            block = Block(self._new_right(), self._stop, is_function=True)
-            if sys.version_info >= (3, 11):
-                result = await attempt(block)
-            else:
-                # Only a second task tells the caller's cancellation from that of a loss.
-                task = asyncio.create_task(attempt(block))
-                await outlast(task, functools.partial(block.cancel, task))
-                result = task.result()
+                    with _forgiving(block, hold, last):
+                        result = await work()
             if _is_over(block):
                 return None if block.loss else result
+            last = hold or last
 
 
 def _is_over(block: Block) -> bool:
@@ -203,7 +179,7 @@ def _forgiving(block: Block, hold: Hold, last: Hold | None) -> Iterator[None]:
         yield
     except BaseException as error:
         is_stopped = block.stop.ends_the_work()
-        if block.may_be_cancelled(error) or not is_failure(error) or (hold.valid() and not is_stopped):
+        if block.is_cancelled() or not is_failure(error) or (hold.valid() and not is_stopped):
             raise
         # A lock inside of the work may have the same `stop`.
         if not isinstance(error, asyncio.CancelledError) and not (is_stopped and isinstance(error, Stopped)):

@@ -1,10 +1,9 @@
 """Whether a right still lasts."""
 
-from __future__ import annotations
-
 import math
 import os
-from typing import Callable, NamedTuple
+from collections.abc import Callable
+from typing import NamedTuple
 
 from ._clock import Clock
 from ._errors import log

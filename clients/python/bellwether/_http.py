@@ -3,8 +3,6 @@
 `http.client` cannot abort a request or limit its whole time, and tracing libraries patch it.
 """
 
-from __future__ import annotations
-
 import _socket
 import re
 import socket

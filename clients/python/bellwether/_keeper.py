@@ -5,8 +5,6 @@ cancellation can interrupt a request halfway. One thread only asks the sidecar, 
 request that hangs does not delay the loss, nor a slow callback a renewal.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import threading

@@ -1,8 +1,6 @@
 """What one answer about shards says."""
 
-from __future__ import annotations
-
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from ._hold import Grant
 from ._http import Foreign
@@ -10,7 +8,7 @@ from ._requests import Answer
 from ._rights import RENEW_AFTER, SHORTEST_VALIDITY
 
 # The epoch and the term.
-Fence = tuple[int, Optional[int]]
+Fence = tuple[int, int | None]
 
 
 class Listing(NamedTuple):

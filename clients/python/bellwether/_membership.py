@@ -1,7 +1,5 @@
 """The requests of one member of a group of shards."""
 
-from __future__ import annotations
-
 import random
 import uuid
 from typing import Any, NamedTuple

@@ -1,14 +1,13 @@
 """How this process names itself and its jobs' functions to the sidecar, and how it reports its exit."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import inspect
 import os
 import sys
+from collections.abc import Callable
 from pathlib import PurePath
-from typing import Any, Callable
+from typing import Any
 
 # The sidecar keeps no more.
 LONGEST_PROGRAM = 64

@@ -1,10 +1,9 @@
 """Sends requests, and tells an answer from an outage and from a setting that can never work."""
 
-from __future__ import annotations
-
 import json
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, Callable, TypeVar
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from ._clock import Clock
@@ -12,8 +11,6 @@ from ._errors import SettingError, Unavailable, warn
 from ._hold import Hold
 from ._http import Connection, Foreign, Transport
 from ._settings import Address
-
-T = TypeVar("T")
 
 # The sidecar's own limit for a request, beyond its wait.
 TIMEOUT = 5
@@ -71,7 +68,7 @@ class Answer:
     sent: float
     has_retry_after: bool = False
 
-    def field(self, name: str, kind: type[T]) -> T:
+    def field[T](self, name: str, kind: type[T]) -> T:
         value = self.body.get(name)
         if type(value) is not kind:
             raise Foreign
@@ -107,7 +104,7 @@ class Requests:
             return Answer(NO_ANSWER, {"error": f"{sidecar} does not answer: {error}"}, sent)
         try:
             body = {} if status == 204 else json.loads(content)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise Foreign from None
         if not isinstance(body, dict):
             raise Foreign

@@ -1,13 +1,11 @@
 """How each kind of right is taken, renewed and given back. Each object serves one hold."""
 
-from __future__ import annotations
-
 import math
 import os
 import uuid
 from abc import ABC, abstractmethod
 from contextlib import closing, suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from enum import Enum
 from typing import Any
 from urllib.parse import quote
@@ -277,7 +275,7 @@ class Run(Right):
         super().__init__(contact, f"job {name!r}", f"/once/{name}")
         self._name, self._ttl, self._repeat, self._command_hash = name, ttl, repeat, command_hash
         # Without it, a late retry would take the next scheduled time.
-        slot = datetime.now(timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
+        slot = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         self._start = {**times, "slot": slot, "ttl": milliseconds(ttl)}
         # Half an interval after the last run, the present time would be that of the next one.
         if repeat is Repeat.ANY and "every" in times:

@@ -1,7 +1,5 @@
 """Which shard's work starts next, and which must stop. It has no thread, and its caller holds a lock."""
 
-from __future__ import annotations
-
 import heapq
 import math
 from dataclasses import dataclass

@@ -1,18 +1,18 @@
 """Checks of what the caller passes."""
 
-from __future__ import annotations
-
+import functools
 import inspect
 import math
 import re
+from annotationlib import Format
+from collections.abc import Callable
 from datetime import timedelta
-from typing import Any, Callable, NamedTuple, TypeVar, Union
+from typing import Any, NamedTuple
 
 from ._errors import SettingError
 from ._stop import Event
 
-T = TypeVar("T")
-Duration = Union[float, timedelta]
+type Duration = float | timedelta
 
 # The sidecar's limit for `valid_for`, `ttl` and `stop_within`.
 HOUR = 3600
@@ -65,8 +65,10 @@ def check_work(work: Any) -> None:
 
 def check_arguments(work: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """A wrong call of `again` would replace the result of the last run with a failure."""
+    # An annotation may name a type that is imported only for type checkers, so none is evaluated.
+    signature = functools.partial(inspect.signature, work, annotation_format=Format.STRING)
     try:
-        names, own = inspect.signature(work).parameters, inspect.signature(work, follow_wrapped=False)
+        names, own = signature().parameters, signature(follow_wrapped=False)
     except ValueError:  # A function in C.
         return
     name = getattr(work, "__qualname__", "")
@@ -77,7 +79,7 @@ def check_arguments(work: Callable[..., Any], args: tuple[Any, ...], kwargs: dic
     own.bind(*args, **kwargs)
 
 
-def check_result(work: object, result: T) -> T:
+def check_result[T](work: object, result: T) -> T:
     if inspect.iscoroutine(result):
         result.close()
         raise SettingError(f"{work!r} returns a coroutine, which would run too late; use async def")
@@ -153,7 +155,7 @@ def check_schedule(schedule: object) -> None:
             f"schedule: {schedule!r} is no schedule; give the five fields of a crontab, without seconds, "
             "or @hourly, @daily, @weekly, @monthly or @yearly, or every"
         )
-    for field, (name, values) in zip(fields, FIELDS.items()):
+    for field, (name, values) in zip(fields, FIELDS.items(), strict=True):
         value = f"0*({values})"
         form = rf"{value}|(\*|{value}-{value})(/0*[1-9]\d*)?"
         if "-sun" in field or not all(re.fullmatch(form, item, re.A) for item in field.split(",")):

@@ -1,14 +1,12 @@
 """The decorator for shards, which gives each call of the work a thread or an asyncio task."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import functools
 import inspect
 import threading
-from collections.abc import Coroutine
-from typing import TYPE_CHECKING, Any, Callable, overload
+from collections.abc import Callable, Coroutine
+from typing import Any, overload
 
 from ._blocks import join, set_current
 from ._exits import is_failure
@@ -20,12 +18,7 @@ from ._tasks import Canceller
 from ._waits import wait_for
 from ._worker_pool import Dispatch, WorkerPool
 
-if TYPE_CHECKING:
-    from typing_extensions import ParamSpec
-
-    P = ParamSpec("P")
-
-NewPool = Callable[[Dispatch], WorkerPool]
+type NewPool = Callable[[Dispatch], WorkerPool]
 
 
 class Shards:
@@ -35,9 +28,11 @@ class Shards:
         self._new_pool: NewPool = lambda dispatch: WorkerPool(new_membership(), max_concurrent, stop, dispatch)
 
     @overload
-    def __call__(self, work: Callable[P, Coroutine[Any, Any, object]]) -> Callable[P, Coroutine[Any, Any, None]]: ...  # type: ignore[overload-overlap]
+    def __call__[**P](  # type: ignore[overload-overlap]
+        self, work: Callable[P, Coroutine[Any, Any, object]]
+    ) -> Callable[P, Coroutine[Any, Any, None]]: ...
     @overload
-    def __call__(self, work: Callable[P, object]) -> Callable[P, None]: ...
+    def __call__[**P](self, work: Callable[P, object]) -> Callable[P, None]: ...
     def __call__(self, work: Callable[..., Any]) -> Callable[..., Any]:
         check_work(work)
 

@@ -1,7 +1,5 @@
 """The calls of the package."""
 
-from __future__ import annotations
-
 import math
 import os
 import zlib
@@ -27,7 +25,7 @@ def shard_of(key: str, of: int) -> int:
     """The index of the shard that `key` belongs to. It is the same in each language."""
     try:
         data = str.encode(key)
-    except (TypeError, UnicodeError):
+    except TypeError, UnicodeError:
         raise SettingError(f"key: {key!r} is not allowed; give text, such as str(number)") from None
     return zlib.crc32(data) % check.count(of, MOST_SHARDS)
 

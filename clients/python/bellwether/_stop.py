@@ -1,7 +1,5 @@
 """Whether a call must end: the caller has set `stop`, or the event loop that has started its thread has ended."""
 
-from __future__ import annotations
-
 import math
 import threading
 import weakref

@@ -4,8 +4,6 @@ A greenlet does not run while another one is in a C function, so it cannot renew
 `on_real_thread`. Code there must not touch a patched lock, so it waits with `Flag` and logs through `defer`.
 """
 
-from __future__ import annotations
-
 import _socket
 import _thread
 import functools
@@ -15,9 +13,10 @@ import os
 import sys
 import threading
 from collections import deque
+from collections.abc import Callable
 from contextlib import closing, suppress
 from contextvars import ContextVar
-from typing import Any, Callable
+from typing import Any
 
 Errand = Callable[[], object]
 

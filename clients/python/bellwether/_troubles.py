@@ -1,7 +1,5 @@
 """Finds the shards whose work gets nowhere or stops too late, and words the warnings. Its caller holds a lock."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from weakref import WeakSet

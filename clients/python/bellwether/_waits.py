@@ -4,8 +4,6 @@ Python runs a handler only on the main thread. A signal does not wake that threa
 if it came just before the wait.
 """
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import Future
 

@@ -4,14 +4,12 @@ Two threads serve all shards. One only asks the sidecar, so that nothing delays 
 tells it of a loss.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import threading
+from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import closing, suppress
-from typing import Callable
 
 from ._clock import Clock
 from ._errors import log, log_giving_up, warn

@@ -1,7 +1,5 @@
 """A sidecar for tests of guarded code. It needs no program and no socket."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from ._fake import LEADERSHIP, Link, Replica

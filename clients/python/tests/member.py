@@ -1,14 +1,13 @@
 """A member of a group of shards, next to the scripted sidecar."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import queue
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, Callable
+from typing import Any
 
 from scripted import LONG, PATIENCE, Case, Reply, yes
 
@@ -87,5 +86,5 @@ class Member(Case):
     def assert_warned(self, *patterns: str) -> None:
         self.until(lambda: len(self.warnings) >= len(patterns))
         self.assertEqual(len(self.warnings), len(patterns), self.warnings)
-        for warning, pattern in zip(self.warnings, patterns):
+        for warning, pattern in zip(self.warnings, patterns, strict=True):
             self.assertRegex(warning, pattern)

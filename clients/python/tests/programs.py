@@ -1,7 +1,5 @@
 """Runs a program against the scripted sidecar."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A sidecar that answers as the test says, and a clock that the test can move."""
 
-from __future__ import annotations
-
 import faulthandler
 import json
 import logging
@@ -13,8 +11,9 @@ import tempfile
 import threading
 import time
 import unittest
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Callable, NamedTuple, Union
+from typing import Any, NamedTuple
 from unittest import mock
 from urllib.parse import parse_qsl
 
@@ -34,8 +33,8 @@ class Request(NamedTuple):
 
 
 # A status and a body, or raw bytes after which the connection closes, or None for silence.
-Reply = Union[tuple[int, dict[str, Any]], bytes, None]
-Step = Union[Reply, Callable[[], Reply]]
+type Reply = tuple[int, dict[str, Any]] | bytes | None
+type Step = Reply | Callable[[], Reply]
 
 
 def yes(**fields: Any) -> Reply:

@@ -1,12 +1,9 @@
 """A loss or a cancellation at each point of a block."""
 
-from __future__ import annotations
-
 import asyncio
-import sys
 import threading
-from collections.abc import Coroutine
-from typing import Any, Callable
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from scripted import AWAY, LONG, OVER, PATIENCE, STANDBY, TAKEN, Case, Reply, yes
 
@@ -157,29 +154,27 @@ class Tasks(Case):
         task.cancel()
         await self.assert_cancelled(task)
 
-    if sys.version_info >= (3, 11):
+    @in_loop
+    async def test_a_timeout_at_the_moment_of_a_loss_is_not_swallowed(self) -> None:
+        self.script = [yes()]
+        with self.assertRaises(TimeoutError):
+            async with asyncio.timeout(None) as timeout, self.sidecar.leadership() as hold:
+                self.lose(hold)
+                timeout.reschedule(0)
+                await work()
 
-        @in_loop
-        async def test_a_timeout_at_the_moment_of_a_loss_is_not_swallowed(self) -> None:
-            self.script = [yes()]
-            with self.assertRaises(TimeoutError):
-                async with asyncio.timeout(None) as timeout, self.sidecar.leadership() as hold:
-                    self.lose(hold)
-                    timeout.reschedule(0)
-                    await work()
+    @in_loop
+    async def test_a_loss_stops_a_task_group_before_giving_back_and_leaves_no_cancellation(self) -> None:
+        async def child() -> None:
+            try:
+                self.lose(bellwether.current())
+                await work()
+            finally:
+                await asyncio.sleep(0)
+                self.assertEqual(self.given_back(), [])
 
-        @in_loop
-        async def test_a_loss_stops_a_task_group_before_giving_back_and_leaves_no_cancellation(self) -> None:
-            async def child() -> None:
-                try:
-                    self.lose(bellwether.current())
-                    await work()
-                finally:
-                    await asyncio.sleep(0)
-                    self.assertEqual(self.given_back(), [])
-
-            self.script = [yes()]
-            async with self.sidecar.leadership(), asyncio.TaskGroup() as group:
-                group.create_task(child())
-            task = asyncio.current_task()
-            self.assertEqual((task and task.cancelling(), len(self.given_back())), (0, 1))
+        self.script = [yes()]
+        async with self.sidecar.leadership(), asyncio.TaskGroup() as group:
+            group.create_task(child())
+        task = asyncio.current_task()
+        self.assertEqual((task and task.cancelling(), len(self.given_back())), (0, 1))

@@ -1,13 +1,10 @@
 """Who has cancelled the work, and how often it is cancelled."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
-from unittest import skipIf
 from unittest.mock import patch
 
 from scripted import LONG, PATIENCE, Case
@@ -18,10 +15,6 @@ from bellwether.testing import LEADERSHIP, FakeSidecar
 # Several times as long as the package needs to see `stop`.
 MOMENT = 0.15
 KINDS = ("leadership", "job", "shards", "lock", "block")
-
-with_counts = skipIf(sys.version_info < (3, 11), "a task does not count its cancellations")
-
-with_exact_counts = skipIf(sys.version_info < (3, 13), "a task counts too many cancellations, or none")
 
 
 class Cancellations(Case):
@@ -68,7 +61,6 @@ class Cancellations(Case):
         await asyncio.wait([task], timeout=PATIENCE)
         self.assertTrue(task.cancelled(), task)
 
-    @with_counts
     def test_a_cancellation_that_nobody_has_asked_for_is_a_failure(self) -> None:
         async def work() -> None:
             child = asyncio.create_task(asyncio.sleep(LONG))
@@ -99,7 +91,6 @@ class Cancellations(Case):
             asyncio.run(call(kind))
         self.assertEqual((self.fake.runs("a"), self.warnings), (["lost"], []))
 
-    @with_exact_counts
     def test_work_that_swallows_a_cancellation_is_stopped_all_the_same(self) -> None:
         async def work() -> None:
             with suppress(asyncio.CancelledError):
@@ -127,7 +118,7 @@ class Cancellations(Case):
             task.cancel()
             await self.end(task)
 
-        for kind in KINDS[:4] if sys.version_info >= (3, 11) else ("leadership", "shards"):
+        for kind in KINDS[:4]:
             with self.subTest(kind):
                 asyncio.run(cancel(kind))
                 self.assertIsInstance(self.logged_errors.pop(), KeyError)
@@ -196,310 +187,304 @@ class Cancellations(Case):
         variable = ContextVar("variable", default="")
         self.assertEqual(asyncio.run(call()), "the job's")
 
-    if sys.version_info >= (3, 11):
+    def test_the_error_of_a_task_group_is_a_failure(self) -> None:
+        async def fail() -> None:
+            raise KeyError
 
-        def test_the_error_of_a_task_group_is_a_failure(self) -> None:
-            async def fail() -> None:
-                raise KeyError
+        async def work() -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(fail())
 
-            async def work() -> None:
+        async def call() -> None:
+            await self.calls()["job"](work)()
+
+        self.assertRaisesRegex(Exception, "TaskGroup", asyncio.run, call())
+        self.assertEqual(self.fake.runs("a"), ["failed"])
+
+    async def catch_the_error_of_a_task_group(self) -> None:
+        async def fail() -> None:
+            raise KeyError
+
+        with suppress(Exception):
+            async with asyncio.TaskGroup() as group:
+                group.create_task(fail())
+
+    @patch("bellwether._tasks.SLOW_CLEAN_UP", MOMENT)
+    def test_an_error_of_a_task_group_that_the_work_catches_is_no_stop(self) -> None:
+        async def job() -> None:
+            await self.calls()["job"](self.catch_the_error_of_a_task_group)()
+
+        async def work() -> None:
+            await self.catch_the_error_of_a_task_group()
+            helper = asyncio.create_task(asyncio.sleep(LONG))
+            try:
+                await self.sleep()
+            finally:
+                helper.cancel()
+                await helper
+
+        async def lose_the_lead_and_stop() -> None:
+            task = await self.start("leadership", work)
+            self.began.clear()
+            self.fake.take_away()
+            self.fake.grant()
+            await asyncio.wait_for(self.began.wait(), PATIENCE)
+            task.cancel()
+            await self.end(task)
+
+        asyncio.run(job())
+        self.assertEqual(self.fake.runs("a"), ["succeeded"])
+        asyncio.run(lose_the_lead_and_stop())
+
+    def leads_again_after_a_loss(self, work: Any) -> None:
+        async def lose() -> None:
+            task = await self.start("leadership", work)
+            self.began.clear()
+            self.fake.take_away()
+            self.fake.grant()
+            await asyncio.wait_for(self.began.wait(), PATIENCE / 10)
+            self.stop.set()
+            await task
+
+        asyncio.run(lose())
+
+    def test_a_task_group_that_fails_in_the_clean_up_after_a_loss_is_no_stop(self) -> None:
+        async def fail() -> None:
+            raise KeyError
+
+        async def work() -> None:
+            try:
+                await self.sleep()
+            finally:
                 async with asyncio.TaskGroup() as group:
                     group.create_task(fail())
 
-            async def call() -> None:
-                await self.calls()["job"](work)()
+        self.leads_again_after_a_loss(work)
 
-            self.assertRaisesRegex(Exception, "TaskGroup", asyncio.run, call())
-            self.assertEqual(self.fake.runs("a"), ["failed"])
+    @patch("bellwether._tasks.SLOW_CLEAN_UP", MOMENT)
+    def test_a_loss_is_no_stop_although_gather_drops_its_message(self) -> None:
+        async def child() -> None:
+            with suppress(asyncio.CancelledError):
+                await self.sleep()
 
-        async def catch_the_error_of_a_task_group(self) -> None:
-            async def fail() -> None:
-                raise KeyError
+        async def work() -> None:
+            await self.catch_the_error_of_a_task_group()
+            await asyncio.gather(child(), return_exceptions=True)
 
-            with suppress(Exception):
-                async with asyncio.TaskGroup() as group:
-                    group.create_task(fail())
+        self.leads_again_after_a_loss(work)
 
-        @patch("bellwether._tasks.SLOW_CLEAN_UP", MOMENT)
-        def test_an_error_of_a_task_group_that_the_work_catches_is_no_stop(self) -> None:
-            async def job() -> None:
-                await self.calls()["job"](self.catch_the_error_of_a_task_group)()
-
-            async def work() -> None:
-                await self.catch_the_error_of_a_task_group()
-                helper = asyncio.create_task(asyncio.sleep(LONG))
+    def test_a_wrapped_error_of_the_clean_up_does_not_replace_a_cancellation(self) -> None:
+        async def work() -> None:
+            try:
+                await self.sleep()
+            finally:
                 try:
-                    await self.sleep()
-                finally:
-                    helper.cancel()
-                    await helper
+                    raise ConnectionError
+                except OSError as error:
+                    raise KeyError from error
 
-            async def lose_the_lead_and_stop() -> None:
-                task = await self.start("leadership", work)
-                self.began.clear()
+        async def cancel() -> None:
+            task = await self.start("job", work)
+            task.cancel()
+            await self.end(task)
+
+        asyncio.run(cancel())
+        self.assertEqual(self.fake.runs("a"), ["lost"])
+
+    def test_a_cancelled_call_ends_although_its_clean_up_loses_the_lead_and_times_out(self) -> None:
+        async def work() -> None:
+            try:
+                await self.sleep()
+            finally:
                 self.fake.take_away()
-                self.fake.grant()
-                await asyncio.wait_for(self.began.wait(), PATIENCE)
-                task.cancel()
-                await self.end(task)
-
-            asyncio.run(job())
-            self.assertEqual(self.fake.runs("a"), ["succeeded"])
-            asyncio.run(lose_the_lead_and_stop())
-
-        def leads_again_after_a_loss(self, work: Any) -> None:
-            async def lose() -> None:
-                task = await self.start("leadership", work)
-                self.began.clear()
-                self.fake.take_away()
-                self.fake.grant()
-                await asyncio.wait_for(self.began.wait(), PATIENCE / 10)
-                self.stop.set()
-                await task
-
-            asyncio.run(lose())
-
-        def test_a_task_group_that_fails_in_the_clean_up_after_a_loss_is_no_stop(self) -> None:
-            async def fail() -> None:
-                raise KeyError
-
-            async def work() -> None:
-                try:
-                    await self.sleep()
-                finally:
-                    async with asyncio.TaskGroup() as group:
-                        group.create_task(fail())
-
-            self.leads_again_after_a_loss(work)
-
-        @patch("bellwether._tasks.SLOW_CLEAN_UP", MOMENT)
-        def test_a_loss_is_no_stop_although_gather_drops_its_message(self) -> None:
-            async def child() -> None:
-                with suppress(asyncio.CancelledError):
-                    await self.sleep()
-
-            async def work() -> None:
-                await self.catch_the_error_of_a_task_group()
-                await asyncio.gather(child(), return_exceptions=True)
-
-            self.leads_again_after_a_loss(work)
-
-        def test_a_wrapped_error_of_the_clean_up_does_not_replace_a_cancellation(self) -> None:
-            async def work() -> None:
-                try:
-                    await self.sleep()
-                finally:
-                    try:
-                        raise ConnectionError
-                    except OSError as error:
-                        raise KeyError from error
-
-            async def cancel() -> None:
-                task = await self.start("job", work)
-                task.cancel()
-                await self.end(task)
-
-            asyncio.run(cancel())
-            self.assertEqual(self.fake.runs("a"), ["lost"])
-
-        def test_a_cancelled_call_ends_although_its_clean_up_loses_the_lead_and_times_out(self) -> None:
-            async def work() -> None:
-                try:
-                    await self.sleep()
-                finally:
-                    self.fake.take_away()
-                    await asyncio.wait_for(asyncio.sleep(LONG), 0.01)
-
-            async def cancel() -> None:
-                task = await self.start("leadership", work)
-                task.cancel()
-                await asyncio.wait([task], timeout=PATIENCE / 10)
-                self.assertTrue(task.done())
-                await asyncio.gather(task, return_exceptions=True)
-
-            asyncio.run(cancel())
-
-        def test_a_timeout_after_such_an_error_and_a_loss_does_not_end_the_call(self) -> None:
-            async def work() -> None:
-                await self.catch_the_error_of_a_task_group()
-                async with asyncio.timeout(None) as timeout:
-                    bellwether.current().on_lost(lambda: loop.call_soon_threadsafe(timeout.reschedule, 0))
-                    loop = asyncio.get_running_loop()
-                    await self.sleep()
-
-            self.leads_again_after_a_loss(work)
-
-        def test_a_cancelled_call_ends_although_the_lead_is_lost_and_a_child_fails(self) -> None:
-            async def child() -> None:
-                try:
-                    await self.sleep()
-                finally:
-                    await asyncio.sleep(MOMENT)
-                    raise KeyError
-
-            async def work() -> None:
-                async with asyncio.TaskGroup() as group:
-                    group.create_task(child())
-
-            async def end(order: int) -> None:
-                task = await self.start("leadership", work)
-                for step in (self.fake.take_away, task.cancel)[::order]:
-                    step()
-                    await asyncio.sleep(MOMENT / 5)
-                await asyncio.wait([task], timeout=PATIENCE / 10)
-                self.assertTrue(task.done())
-                await asyncio.gather(task, return_exceptions=True)
-
-            for order in (1, -1):
-                with self.subTest(order):
-                    asyncio.run(end(order))
-
-        def test_a_cancelled_call_ends_although_the_lead_is_lost_and_it_raises_a_group_as_anyio_does(self) -> None:
-            async def work() -> None:
-                try:
-                    await self.sleep()
-                except asyncio.CancelledError:
-                    self.fake.take_away()
-                raise ExceptionGroup("children", [KeyError()])  # noqa: F821
-
-            async def end() -> None:
-                task = await self.start("leadership", work)
-                task.cancel()
-                await asyncio.wait([task], timeout=PATIENCE / 10)
-                self.assertTrue(task.done())
-                await asyncio.gather(task, return_exceptions=True)
-
-            asyncio.run(end())
-
-        def test_a_timeout_after_such_an_error_is_a_failure(self) -> None:
-            async def work() -> None:
-                await self.catch_the_error_of_a_task_group()
-                async with asyncio.timeout(0):
-                    await self.sleep()
-
-            async def job() -> None:
-                await self.calls()["job"](work)()
-
-            self.assertRaises(TimeoutError, asyncio.run, job())
-            self.assertEqual(self.fake.runs("a"), ["failed"])
-
-        @with_exact_counts
-        def test_a_stop_counts_although_the_clean_up_then_times_out(self) -> None:
-            async def wait() -> None:
                 await asyncio.wait_for(asyncio.sleep(LONG), 0.01)
 
-            async def read_a_socket() -> None:
-                raise TimeoutError
+        async def cancel() -> None:
+            task = await self.start("leadership", work)
+            task.cancel()
+            await asyncio.wait([task], timeout=PATIENCE / 10)
+            self.assertTrue(task.done())
+            await asyncio.gather(task, return_exceptions=True)
 
-            async def cancel(close: Any) -> None:
-                async def work() -> None:
-                    try:
-                        await self.sleep()
-                    finally:
-                        await close()
+        asyncio.run(cancel())
 
-                task = await self.start("job", work)
-                task.cancel()
-                await task
+    def test_a_timeout_after_such_an_error_and_a_loss_does_not_end_the_call(self) -> None:
+        async def work() -> None:
+            await self.catch_the_error_of_a_task_group()
+            async with asyncio.timeout(None) as timeout:
+                bellwether.current().on_lost(lambda: loop.call_soon_threadsafe(timeout.reschedule, 0))
+                loop = asyncio.get_running_loop()
+                await self.sleep()
 
-            for close in (wait, read_a_socket):
-                with self.subTest(close.__name__):
-                    self.assertRaises(asyncio.CancelledError, asyncio.run, cancel(close))
-                    self.assertEqual(self.fake.runs("a"), ["lost"])
+        self.leads_again_after_a_loss(work)
 
-        def test_the_error_of_a_nested_task_group_is_a_failure(self) -> None:
-            async def fail() -> None:
+    def test_a_cancelled_call_ends_although_the_lead_is_lost_and_a_child_fails(self) -> None:
+        async def child() -> None:
+            try:
+                await self.sleep()
+            finally:
+                await asyncio.sleep(MOMENT)
                 raise KeyError
 
-            async def serve() -> None:
-                async with asyncio.TaskGroup() as group:
-                    group.create_task(fail())
-                    await asyncio.sleep(LONG)
+        async def work() -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(child())
 
+        async def end(order: int) -> None:
+            task = await self.start("leadership", work)
+            for step in (self.fake.take_away, task.cancel)[::order]:
+                step()
+                await asyncio.sleep(MOMENT / 5)
+            await asyncio.wait([task], timeout=PATIENCE / 10)
+            self.assertTrue(task.done())
+            await asyncio.gather(task, return_exceptions=True)
+
+        for order in (1, -1):
+            with self.subTest(order):
+                asyncio.run(end(order))
+
+    def test_a_cancelled_call_ends_although_the_lead_is_lost_and_it_raises_a_group_as_anyio_does(self) -> None:
+        async def work() -> None:
+            try:
+                await self.sleep()
+            except asyncio.CancelledError:
+                self.fake.take_away()
+            raise ExceptionGroup("children", [KeyError()])
+
+        async def end() -> None:
+            task = await self.start("leadership", work)
+            task.cancel()
+            await asyncio.wait([task], timeout=PATIENCE / 10)
+            self.assertTrue(task.done())
+            await asyncio.gather(task, return_exceptions=True)
+
+        asyncio.run(end())
+
+    def test_a_timeout_after_such_an_error_is_a_failure(self) -> None:
+        async def work() -> None:
+            await self.catch_the_error_of_a_task_group()
+            async with asyncio.timeout(0):
+                await self.sleep()
+
+        async def job() -> None:
+            await self.calls()["job"](work)()
+
+        self.assertRaises(TimeoutError, asyncio.run, job())
+        self.assertEqual(self.fake.runs("a"), ["failed"])
+
+    def test_a_stop_counts_although_the_clean_up_then_times_out(self) -> None:
+        async def wait() -> None:
+            await asyncio.wait_for(asyncio.sleep(LONG), 0.01)
+
+        async def read_a_socket() -> None:
+            raise TimeoutError
+
+        async def cancel(close: Any) -> None:
             async def work() -> None:
-                async with asyncio.TaskGroup() as group:
-                    group.create_task(serve())
-
-            async def job() -> None:
-                await self.calls()["job"](work)()
-
-            self.assertRaisesRegex(Exception, "TaskGroup", asyncio.run, job())
-            self.assertEqual(self.fake.runs("a"), ["failed"])
-
-        @with_exact_counts
-        def test_a_stop_counts_although_the_end_of_a_block_then_times_out(self) -> None:
-            class Connection:
-                def __enter__(self) -> None:
-                    pass
-
-                def __exit__(self, *_: object) -> None:
-                    raise TimeoutError
-
-            async def work() -> None:
-                with Connection():
-                    await self.sleep()
-
-            async def cancel() -> None:
-                task = await self.start("job", work)
-                task.cancel()
-                await task
-
-            self.assertRaises(asyncio.CancelledError, asyncio.run, cancel())
-            self.assertEqual(self.fake.runs("a"), ["lost"])
-
-        @with_exact_counts
-        def test_a_stop_counts_although_a_child_of_a_task_group_then_fails(self) -> None:
-            async def child() -> None:
                 try:
                     await self.sleep()
                 finally:
-                    raise KeyError
+                    await close()
 
-            async def work() -> None:
-                async with asyncio.TaskGroup() as group:
-                    group.create_task(child())
+            task = await self.start("job", work)
+            task.cancel()
+            await task
 
-            async def cancel() -> None:
-                task = await self.start("job", work)
-                task.cancel()
-                await asyncio.gather(task, return_exceptions=True)
+        for close in (wait, read_a_socket):
+            with self.subTest(close.__name__):
+                self.assertRaises(asyncio.CancelledError, asyncio.run, cancel(close))
+                self.assertEqual(self.fake.runs("a"), ["lost"])
 
-            asyncio.run(cancel())
-            self.assertEqual(self.fake.runs("a"), ["lost"])
+    def test_the_error_of_a_nested_task_group_is_a_failure(self) -> None:
+        async def fail() -> None:
+            raise KeyError
 
-        def test_a_loss_is_told_again_if_a_library_takes_its_cancellation_back(self) -> None:
-            async def work() -> None:
-                with suppress(asyncio.CancelledError):
-                    await self.sleep()
-                task: Any = asyncio.current_task()
-                task.uncancel()
+        async def serve() -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(fail())
+                await asyncio.sleep(LONG)
+
+        async def work() -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(serve())
+
+        async def job() -> None:
+            await self.calls()["job"](work)()
+
+        self.assertRaisesRegex(Exception, "TaskGroup", asyncio.run, job())
+        self.assertEqual(self.fake.runs("a"), ["failed"])
+
+    def test_a_stop_counts_although_the_end_of_a_block_then_times_out(self) -> None:
+        class Connection:
+            def __enter__(self) -> None:
+                pass
+
+            def __exit__(self, *_: object) -> None:
+                raise TimeoutError
+
+        async def work() -> None:
+            with Connection():
                 await self.sleep()
-                self.steps.append("goes on")
 
-            async def lose() -> None:
-                task = await self.start("lock", work)
-                self.fake.take_away()
-                await task
+        async def cancel() -> None:
+            task = await self.start("job", work)
+            task.cancel()
+            await task
 
-            self.assertRaises(bellwether.Lost, asyncio.run, lose())
-            self.assertEqual(self.steps, [])
+        self.assertRaises(asyncio.CancelledError, asyncio.run, cancel())
+        self.assertEqual(self.fake.runs("a"), ["lost"])
 
-        @patch("bellwether._tasks.SLOW_CLEAN_UP", MOMENT)
-        def test_a_cancellation_whose_clean_up_is_cut_by_a_loss_still_ends_the_call(self) -> None:
-            async def cancel() -> None:
-                task = await self.start("leadership", work)
-                self.began.clear()
-                task.cancel()
-                await self.began.wait()
-                self.fake.take_away()
-                await self.end(task)
+    def test_a_stop_counts_although_a_child_of_a_task_group_then_fails(self) -> None:
+        async def child() -> None:
+            try:
+                await self.sleep()
+            finally:
+                raise KeyError
 
-            async def work() -> None:
-                await self.clean_up(LONG)
+        async def work() -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(child())
 
-            asyncio.run(cancel())
+        async def cancel() -> None:
+            task = await self.start("job", work)
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
 
-    @with_counts
+        asyncio.run(cancel())
+        self.assertEqual(self.fake.runs("a"), ["lost"])
+
+    def test_a_loss_is_told_again_if_a_library_takes_its_cancellation_back(self) -> None:
+        async def work() -> None:
+            with suppress(asyncio.CancelledError):
+                await self.sleep()
+            task: Any = asyncio.current_task()
+            task.uncancel()
+            await self.sleep()
+            self.steps.append("goes on")
+
+        async def lose() -> None:
+            task = await self.start("lock", work)
+            self.fake.take_away()
+            await task
+
+        self.assertRaises(bellwether.Lost, asyncio.run, lose())
+        self.assertEqual(self.steps, [])
+
+    @patch("bellwether._tasks.SLOW_CLEAN_UP", MOMENT)
+    def test_a_cancellation_whose_clean_up_is_cut_by_a_loss_still_ends_the_call(self) -> None:
+        async def cancel() -> None:
+            task = await self.start("leadership", work)
+            self.began.clear()
+            task.cancel()
+            await self.began.wait()
+            self.fake.take_away()
+            await self.end(task)
+
+        async def work() -> None:
+            await self.clean_up(LONG)
+
+        asyncio.run(cancel())
+
     def test_the_end_of_the_loop_a_stop_and_a_loss_do_not_cut_a_clean_up(self) -> None:
         async def in_child() -> None:
             await asyncio.gather(self.clean_up())
@@ -516,7 +501,6 @@ class Cancellations(Case):
                     asyncio.run(main)
                     self.assertEqual((self.steps, self.logged_errors), (["cleans up", "has cleaned up"], []))
 
-    @with_counts
     def test_a_clean_up_is_cut_when_the_last_answer_expires(self) -> None:
         async def cancel(kind: str) -> None:
             task = await self.start(kind, slow)

@@ -1,7 +1,5 @@
 """The double, as a user's test drives it."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 import threading

@@ -1,15 +1,16 @@
 """When a hold begins and ends, and what the sidecar is told."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from scripted import AWAY, HELD, LONG, OVER, PATIENCE, STANDBY, TAKEN, Case, Reply, yes
 
 import bellwether
+
+if TYPE_CHECKING:
+    from decimal import Decimal
 
 
 class Holds(Case):
@@ -279,6 +280,13 @@ class Jobs(Case):
             self.assertRaises(TypeError, call)
         self.assertEqual(self.requests, [])
         self.assertEqual(Reports.write.again(reports, 2), 2)
+
+    def test_again_runs_a_job_whose_annotations_only_a_type_checker_can_resolve(self) -> None:
+        def bill(limit: Decimal | None = None) -> str:
+            return f"up to {limit}"
+
+        self.script = [yes()]
+        self.assertEqual(self.job(bill).again(), "up to None")
 
     def test_again_keeps_a_lock_around_the_job(self) -> None:
         self.script = [yes(), yes()]

@@ -1,10 +1,6 @@
 """A sidecar that steps down, and waits for the leader's work."""
 
-from __future__ import annotations
-
 import asyncio
-import sys
-from unittest import skipIf
 
 from scripted import LONG, PATIENCE, Case, Reply, yes
 
@@ -35,11 +31,9 @@ class PlannedStops(Case):
         (warning,) = self.warnings
         self.assertIn("a planned stop does not wait", warning)
 
-    @skipIf(sys.version_info < (3, 11), "a task does not count its cancellations")
     def test_the_clean_up_of_a_cancelled_task_may_outlast_the_last_200(self) -> None:
         self.assertEqual(self.clean_up(takes=MOMENT, limit=10 * LONG), ["cleaned up"])
 
-    @skipIf(sys.version_info < (3, 11), "a task does not count its cancellations")
     def test_a_clean_up_beyond_its_own_limit_is_cancelled_with_a_warning(self) -> None:
         self.assertEqual(self.clean_up(takes=PATIENCE, limit=MOMENT), [])
         self.assertIn("cancelling the work again", self.warnings[0])

@@ -1,7 +1,5 @@
 """How a process names itself when it takes a lock."""
 
-from __future__ import annotations
-
 import os
 import unittest
 from unittest.mock import patch

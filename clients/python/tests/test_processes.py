@@ -1,7 +1,5 @@
 """Importing, signals, exits and fork, each in a process of its own."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import time
@@ -185,7 +183,7 @@ class Processes(Programs):
 
                 executor, leads = ThreadPoolExecutor(), threading.Event()
                 executor.submit(lead)
-                leads.wait()  # Python 3.12.0 to 3.12.2 start no thread once the main thread has ended.
+                leads.wait()
                 {last_line}
             """
             self.assert_prints(self.start(program), "has ended False")

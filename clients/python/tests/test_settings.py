@@ -1,7 +1,5 @@
 """Arguments, addresses, and servers that are no sidecar."""
 
-from __future__ import annotations
-
 import inspect
 import math
 import os

@@ -1,7 +1,5 @@
 """Shards whose work is slow to stop: in a move, at the end of the call, and with an old sidecar."""
 
-from __future__ import annotations
-
 import asyncio
 
 from member import Member, listing

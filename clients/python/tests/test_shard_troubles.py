@@ -1,7 +1,5 @@
 """Shards whose work gets nowhere, and the limit for calls at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 import threading

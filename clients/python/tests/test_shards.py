@@ -1,7 +1,5 @@
 """When the work of a shard starts and stops, and what the sidecar is told."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import sys

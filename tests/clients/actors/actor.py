@@ -1,7 +1,5 @@
 """Makes one call of the Python package for the table of scenarios: actor.py KIND JSON [asyncio]."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -9,7 +7,8 @@ import signal
 import sys
 import threading
 import time
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 import bellwether
 from bellwether.testing import FakeSidecar
@@ -138,7 +137,7 @@ def main(kind: str, text: str, manner: str = "threads") -> None:
         has_run = asyncio.run(until_cancelled(call)) if is_async else call()
         # After `stop`, leadership and shards return None.
         say("returned" if has_run else "skipped" if kind == "once" else "cancelled")
-    except (asyncio.CancelledError, bellwether.Stopped):
+    except asyncio.CancelledError, bellwether.Stopped:
         say("cancelled")
     except bellwether.Error as error:
         say(f"error {ERRORS[type(error)]} {error}")

@@ -1,8 +1,5 @@
 """anyio, and so Starlette, repeats a cancellation until the task has left the scope."""
 
-from __future__ import annotations
-
-import sys
 from typing import Any
 
 import anyio
@@ -45,9 +42,7 @@ class Scopes(Case):
                 await call(scope)
 
         finished: list[int] = []
-        calls: list[Any] = [self.sidecar.lock("a"), self.sidecar.once("a", every=60)]
-        if sys.version_info >= (3, 11):
-            calls.append(self.sidecar.leadership())
+        calls: list[Any] = [self.sidecar.lock("a"), self.sidecar.once("a", every=60), self.sidecar.leadership()]
         for decorate in calls:
             self.script = [yes()]
             anyio.run(cancel, decorate(work))

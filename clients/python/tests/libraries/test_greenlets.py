@@ -1,7 +1,5 @@
 """gevent and eventlet turn threads into greenlets, and a C function stops all of those."""
 
-from __future__ import annotations
-
 import subprocess
 
 from programs import Programs
