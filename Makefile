@@ -2,7 +2,7 @@
 #
 # Each target fetches the tools that it needs and that the machine lacks (protoc, etcd, Kubernetes, PostgreSQL, Helm, linters). It
 # needs no root for this and keeps them in ~/.cache/bellwether: see scripts/tools.sh. Install these yourself: Rust (rustup or a
-# package), make, git, and Python with pip; Go, a JDK and Maven for lint, test-slow, dist and the benchmarks.
+# package), make, git, a C compiler, and Python with pip; Go, Node.js, a JDK and Maven for lint, test-slow, dist and the benchmarks.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -159,7 +159,7 @@ faults: ## Break sidecars and their store at random for DURATION (10m); WHAT=dep
 
 .PHONY: lint
 lint: ## Check formatting, clippy, dependencies, client packages, scripts, YAML, charts and manifests, workflows, links, spelling
-	@$(WITH) protoc helm kubectl lint npm node-tools recipes jvm actionlint lychee mdbook -- scripts/lint.sh
+	@$(WITH) protoc helm kubectl lint node-tools recipes jvm actionlint lychee mdbook -- scripts/lint.sh
 
 .PHONY: advisories
 advisories: ## Look the crates up in the RustSec database of vulnerabilities (needs the network)
@@ -211,7 +211,7 @@ image-archive: ## Write an image file without Docker, for docker load, podman lo
 
 .PHONY: dist
 dist: ## Build and test all release files: archive, Debian package, wheel, client packages, image, charts, SBOM; prints their folder
-	@$(WITH) protoc auditable helm packaging wheel npm node-tools -- scripts/dist.sh '$(ARCH)'
+	@$(WITH) protoc auditable helm packaging wheel node-tools -- scripts/dist.sh '$(ARCH)'
 
 .PHONY: publish
 publish: ## Push the image and the charts to REGISTRY=host/path, and collect the release's files in target/publish

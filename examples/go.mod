@@ -1,6 +1,6 @@
 module bellwether.dev/examples
 
-go 1.22
+go 1.27.0
 
 require bellwether.dev/clients/go v0.6.0
 

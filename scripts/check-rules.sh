@@ -44,7 +44,7 @@ spoil() {
 self_test() {
   local how alert own tried=0 missed=()
   # The tests name the rules by a relative path.
-  cp -r "$tests" "$folder/tests"
+  cp -R "$tests" "$folder/tests"
   for alert in $(alerts "$rules"); do
     # Only the test files that name the alert run: they must find the fault without the others.
     mapfile -t own < <(grep -l "$alert" "$folder"/tests/*.yaml)

@@ -24,7 +24,7 @@ readonly pods=(kubectl get pods --label-columns bellwether.dev/role --output wid
 readonly store=etcd.trial.enabled=true,etcd.trial.persistence.enabled=false
 say "\$ helm install demo charts/bellwether --set $store"
 helm-4 install demo charts/bellwether --set "$store" --wait --timeout 3m >/dev/null 2>&1
-until kubectl get pods --selector bellwether.dev/role=leader --output name | grep -q .; do sleep 0.2; done
+until [[ -n $(kubectl get pods --selector bellwether.dev/role=leader --output name) ]]; do sleep 0.2; done
 "${pods[@]}"
 
 leader() { kubectl get pods --selector bellwether.dev/role=leader --output 'jsonpath={.items[0].metadata.name}'; }

@@ -2,7 +2,7 @@
 # Checks the packages in clients/, and the programs in their languages: tests, examples and recipes. `make lint` runs all
 # checks. It writes nothing into the checkout.
 #
-#   scripts/tools.sh with lint npm node-tools recipes jvm -- scripts/lint-clients.sh python|node|go|java|versions
+#   scripts/tools.sh with lint node-tools recipes jvm -- scripts/lint-clients.sh python|node|go|java|versions
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -58,7 +58,7 @@ check_node() {
   try biome ci --error-on-warnings --colors=off clients examples tests
   # This writes the types as they are packed, and the examples are checked against those.
   try tsc --project clients/node --noEmit false
-  local tsc=(tsc --noEmit --checkJs --strict --skipLibCheck --module nodenext --target es2023 --lib es2023 --types node)
+  local tsc=(tsc --noEmit --checkJs --strict --skipLibCheck --module nodenext --target es2025 --lib es2025 --types node)
   try "${tsc[@]}" "${programs[@]}"
   # The actor declares no types. The package's own tests are left to Biome, because they pass wrong types on purpose.
   try "${tsc[@]}" --noImplicitAny false --useUnknownInCatchVariables false tests/clients/actors/*.mjs
@@ -91,7 +91,7 @@ check_java() {
     code=1
   fi
   # The manifests of some jars name others that Maven has not fetched, so their paths are not checked.
-  try javac --release 17 -encoding UTF-8 -proc:none -Xlint:all,-path -Xdoclint:all,-missing -Werror \
+  try javac --release 25 -encoding UTF-8 -proc:none -Xlint:all,-path -Xdoclint:all,-missing -Werror \
     -cp "$BELLWETHER_JVM/spring-boot-3/*" -d "$work" "${sources[@]}"
 }
 

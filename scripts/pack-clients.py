@@ -2,7 +2,7 @@
 """Builds the packages in clients/ into FOLDER: a wheel and an sdist, an npm tarball, a zip with the Go module,
 and a jar with its sources, Javadoc and POM.
 
-    scripts/tools.sh with wheel npm node-tools -- scripts/pack-clients.py FOLDER
+    scripts/tools.sh with wheel node-tools -- scripts/pack-clients.py FOLDER
 
 Each is built from a copy with the licence, so nothing is written into the checkout. The same commit gives the same
 files. Another Python, Node.js or JDK may compress them differently.

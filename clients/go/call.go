@@ -90,7 +90,7 @@ func (s *Sidecar) newCall(what string, work Work) (*call, error) {
 		return nil, s.givesUp(what, err)
 	}
 	c := &call{
-		connection:   connection{address: address},
+		address:      address,
 		sidecar:      s,
 		what:         what,
 		log:          s.logger(what).With("api", address.text),

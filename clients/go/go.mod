@@ -1,3 +1,3 @@
 module bellwether.dev/clients/go
 
-go 1.22
+go 1.27.0

@@ -86,13 +86,11 @@ func TestThePlainFunctionsReadTheAddressAndUseNoProxy(t *testing.T) {
 		func() error { return Lock(background, "a", nothing) },
 		func() error { _, err := Once(background, Job{Name: "a", Every: time.Hour}, nothing); return err },
 	} {
-		calls.Add(1)
-		go func() {
-			defer calls.Done()
+		calls.Go(func() {
 			if err := call(); err != nil {
 				t.Error(err)
 			}
-		}()
+		})
 	}
 	calls.Wait()
 	if s.await("ttl=30000ms"); proxy.connections.Load() != 0 {

@@ -11,12 +11,10 @@ fill_electors_go() {
 }
 
 fill_electors_javascript() {
-  local folder=$1 node
-  node=$(find_node) || return 1
+  local folder=$1
   say "fetching the JavaScript elector's packages"
   cp "$root"/benches/electors/javascript/* "$folder/" &&
-    (cd "$folder" && "$node" "${node%/bin/node}/lib/node_modules/npm/bin/npm-cli.js" ci \
-      --ignore-scripts --no-audit --no-fund --loglevel=error)
+    (cd "$folder" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error)
 }
 
 # wrk exits with 1 even for -v, so this looks at the output.
@@ -31,14 +29,14 @@ find_wrk() {
 # Prints one NAME=value per line.
 find_electors() {
   local found
+  found=$(type -P node) || die "there is no node: install Node.js 26 or newer"
+  printf 'BELLWETHER_NODE=%s\n' "$found"
   found=$(cached "electors-go-$(find "$root/benches/electors/go" -type f -print0 | sort -z |
     xargs -0 cat | digest)" fill_electors_go) || return 1
   printf 'BELLWETHER_ELECTORS_GO=%s\n' "$found"
   found=$(cached "electors-javascript-$(cat "$root"/benches/electors/javascript/* | digest)" \
     fill_electors_javascript) || return 1
   printf 'BELLWETHER_ELECTORS_JAVASCRIPT=%s\n' "$found"
-  found=$(find_node) || return 1
-  printf 'BELLWETHER_NODE=%s\n' "$found"
   type -P taskset >/dev/null || die "there is no taskset: install util-linux"
   found=$(find_wrk) || return 1
   printf 'PATH=%s:%s\n' "${found%/*}" "$PATH"
@@ -46,7 +44,7 @@ find_electors() {
 
 fill_shedlock() {
   local folder=$1 source=$root/benches/electors/java
-  type -P javac jar mvn >/dev/null || die "ShedLock needs javac, jar and mvn: install default-jdk and maven"
+  type -P javac jar mvn >/dev/null || die "ShedLock needs javac, jar and mvn: install JDK 25 and Maven 3.10"
   say "fetching ShedLock, and building the electors in Java, once"
   mvn --quiet --batch-mode --file "$source/pom.xml" dependency:copy-dependencies -DoutputDirectory="$folder" &&
     javac -cp "$folder/*" -d "$folder/classes" "$source"/*.java &&

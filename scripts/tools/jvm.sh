@@ -14,7 +14,7 @@ copy_jars() {
 
 fill_jvm() {
   local folder=$1
-  type -P javac mvn >/dev/null || die "the JVM library needs javac and mvn: install default-jdk and maven"
+  type -P javac mvn >/dev/null || die "the JVM library needs javac and mvn: install JDK 25 and Maven 3.10"
   say "fetching Spring Boot and the formatter for Java"
   newest_spring_boot >"$folder/newest-spring-boot"
   copy_jars clients/jvm "$folder/spring-boot-3" &&

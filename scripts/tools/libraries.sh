@@ -2,15 +2,8 @@
 # The runtimes and frameworks with which the client libraries and examples/recipes are tested.
 : "${root:?}" "${cache:?}"
 
-# Some tests of clients/python need 3.13.
-readonly python_new=3.13.16
 readonly redis=8.8.0
 readonly recipes=$root/examples/recipes
-
-find_python_new() {
-  cached "python-$python_new/bin/python3" unpack_conda --installed-as "$cache/python-$python_new" "python=$python_new" ||
-    missing "Python $python_new"
-}
 
 find_node_tools() {
   cached "node-tools-$(cat "$root"/clients/node/package*.json | digest)/node_modules" npm_install "$root/clients/node"

@@ -25,5 +25,5 @@ find_packaging() {
 # Some packages that twine needs are compiled for one version of Python.
 find_wheel() {
   cached "wheel-$(digest <<<"${wheel_packages[*]} $(python3 --version)")/bin" fill_python wheel-python "${wheel_packages[@]}" ||
-    missing "Python 3.10 or newer with ${wheel_packages[*]}"
+    missing "Python with ${wheel_packages[*]}"
 }

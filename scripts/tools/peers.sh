@@ -4,7 +4,7 @@
 : "${root:?}"
 
 readonly minio=2025.01.20.14.49.07
-readonly client_packages=(grpcio==1.85.1 gunicorn==27.0.1 requests==2.34.2)
+readonly client_packages=(grpcio==1.86.1 gunicorn==27.0.1 requests==2.34.2)
 readonly migrations=$root/tests/peers/migrations
 
 fill_minio() {
@@ -41,7 +41,7 @@ find_clients() {
 
 fill_migrations() {
   local folder=$1
-  type -P java mvn >/dev/null || die "Flyway needs java and mvn: install default-jdk and maven"
+  type -P java mvn >/dev/null || die "Flyway needs java and mvn: install JDK 25 and Maven 3.10"
   fill_python "$folder" migrations-python --requirement "$migrations/requirements.txt" || return 1
   python3 -m compileall -qq "$folder/python"
   say "fetching Flyway"

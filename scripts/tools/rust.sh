@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The tools that compile and test the Rust code.
 
-readonly grpcio_tools=1.85.1
+readonly grpcio_tools=1.86.1
 readonly mutants=27.1.0
 readonly nextest=0.9.148
 

@@ -146,7 +146,7 @@ export class FakeReplica {
     /** @type {Question} */
     const question = { caller, route, query, name: name ? decodeURIComponent(name) : LEADERSHIP };
     const began = now();
-    for (let isOver = wait === 0; ; ) {
+    for (let isOver = wait === 0; ;) {
       signal?.throwIfAborted();
       const { status, body } = method === "DELETE" || end ? this.#giveBack(question) : this.#reply(question);
       const isKnown = status === 409 ? caller.knowsConflict : query.seen !== undefined && body.version === query.seen;

@@ -3,7 +3,7 @@ import { SettingError } from "./errors.js";
 
 /** Where the sidecar listens by default. A name would need a resolver. */
 const DEFAULT_API = "http://127.0.0.1:4040";
-/** Linux's limit. Node 20 would cut a longer path, and connect to what is left. */
+/** Linux's limit for the path of a socket. */
 const SOCKET_PATH_BYTES = 107;
 /** The sidecar's limit for the name of a lock or a group. */
 const NAME_BYTES = 200;

@@ -126,12 +126,10 @@ export class WorkerPool {
   async awaitStops(patience) {
     const mustStop = this.#leaving.signal.aborted ? this.#turns : this.#busy;
     if (mustStop.size === 0 || this.#call.isDouble) return;
-    /** @type {NodeJS.Timeout | undefined} */
-    let timer;
-    await new Promise((resolve) => {
-      this.#onStopped = () => mustStop.size === 0 && resolve(undefined);
-      timer = setTimeout(resolve, patience);
-    });
+    const { promise, resolve } = Promise.withResolvers();
+    this.#onStopped = () => mustStop.size === 0 && resolve(undefined);
+    const timer = setTimeout(resolve, patience);
+    await promise;
     clearTimeout(timer);
   }
 

@@ -1,6 +1,6 @@
 module example.com/robfig-cron
 
-go 1.22
+go 1.27.0
 
 require (
 	bellwether.dev/clients/go v0.6.0

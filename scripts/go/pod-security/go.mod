@@ -1,7 +1,7 @@
 // Looks for what breaks a Pod Security Standard (see scripts/lint-charts.sh), with the API server's own code.
 module bellwether.dev/scripts/go/pod-security
 
-go 1.26.0
+go 1.27.0
 
 require (
 	k8s.io/api v0.36.3

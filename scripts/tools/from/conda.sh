@@ -2,7 +2,7 @@
 # Fetches packages of conda-forge with py-rattler, so that the machine needs no conda.
 : "${root:?}"
 
-readonly py_rattler=0.28.0
+readonly py_rattler=0.30.2
 
 # unpack_conda FOLDER PACKAGE=VERSION…: unpacks packages of conda-forge in FOLDER/PACKAGE, without those that they need.
 # unpack_conda FOLDER --installed-as PATH PACKAGE=VERSION…: with them, all in FOLDER, which will be moved to PATH.

@@ -6,7 +6,9 @@
   <artifactId>flyway</artifactId>
   <version>1</version>
   <properties>
-    <flyway.version>11.8.2</flyway.version>
+    <!-- Later versions of the command line need flyway-command-mcp, which Maven cannot resolve. -->
+    <flyway.version>12.5.0</flyway.version>
+    <jackson.version>3.1.8</jackson.version>
   </properties>
   <dependencies>
     <dependency>
@@ -26,24 +28,19 @@
       <version>${flyway.version}</version>
     </dependency>
     <dependency>
-      <groupId>com.fasterxml.jackson.dataformat</groupId>
+      <groupId>tools.jackson.dataformat</groupId>
       <artifactId>jackson-dataformat-toml</artifactId>
-      <version>2.15.2</version>
+      <version>${jackson.version}</version>
     </dependency>
     <dependency>
-      <groupId>com.fasterxml.jackson.dataformat</groupId>
+      <groupId>tools.jackson.dataformat</groupId>
       <artifactId>jackson-dataformat-xml</artifactId>
-      <version>2.15.2</version>
-    </dependency>
-    <dependency>
-      <groupId>com.google.code.gson</groupId>
-      <artifactId>gson</artifactId>
-      <version>2.10.1</version>
+      <version>${jackson.version}</version>
     </dependency>
     <dependency>
       <groupId>org.postgresql</groupId>
       <artifactId>postgresql</artifactId>
-      <version>42.7.7</version>
+      <version>42.7.15</version>
     </dependency>
   </dependencies>
 </project>

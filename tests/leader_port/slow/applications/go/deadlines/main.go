@@ -55,16 +55,14 @@ func call(address string) {
 	}
 	var all sync.WaitGroup
 	for range workers {
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			for range calls {
 				limit, cancel := context.WithTimeout(context.Background(), deadline)
 				_, err := client.Check(limit, &health.HealthCheckRequest{})
 				cancel()
 				fmt.Println(status.Code(err))
 			}
-		}()
+		})
 	}
 	all.Wait()
 }

@@ -65,9 +65,9 @@ interface Schedule {
                     .distinct()
                     .sorted()
                     .toList();
-            checkGap(gaps.get(0));
+            checkGap(gaps.getFirst());
             Assert.isTrue(
-                    gaps.get(0).toMinutes() > 0 || runsEveryMinute && gaps.size() == 1,
+                    gaps.getFirst().toMinutes() > 0 || runsEveryMinute && gaps.size() == 1,
                     "it runs several times a minute with uneven gaps, so the longer gaps would count as delays; "
                             + "make the gaps equal or at least a minute long, or replace @Once with @LeaderOnly");
             return cron;
