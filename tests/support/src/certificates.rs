@@ -24,14 +24,14 @@ pub struct Issued {
 impl Authority {
     /// A new one, which no program trusts yet.
     pub fn new(name: &str) -> Result<Self> {
-        let (params, key) = (authority_named(name), KeyPair::generate()?);
+        let (params, key) = (authority_named(name), new_key()?);
         let cert_pem = params.self_signed(&key)?.pem();
         Ok(Self { cert_pem, issuer: Issuer::new(params, key) })
     }
 
     /// An authority below this one, which may sign only for this DNS name and the names below it.
     pub fn intermediate(&self, domain: &str) -> Result<Self> {
-        let (mut params, key) = (authority_named("intermediate"), KeyPair::generate()?);
+        let (mut params, key) = (authority_named("intermediate"), new_key()?);
         let permitted_subtrees = vec![GeneralSubtree::DnsName(domain.into())];
         params.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
         let cert_pem = params.signed_by(&key, &self.issuer)?.pem();
@@ -48,7 +48,7 @@ impl Authority {
     pub fn version_1(&self, common_name: &str) -> Result<Issued> {
         const VERSION_3: [u8; 5] = [0xa0, 3, 2, 1, 2];
         const ECDSA_WITH_SHA_256: [u8; 12] = [0x30, 10, 6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 2];
-        let (mut params, key) = (CertificateParams::default(), KeyPair::generate()?);
+        let (mut params, key) = (CertificateParams::default(), new_key()?);
         params.distinguished_name.push(DnType::CommonName, common_name);
         let model = params.signed_by(&key, &self.issuer)?;
         // Without extensions, the signed fields end with the key.
@@ -81,12 +81,17 @@ impl Authority {
     fn issue(&self, mut params: CertificateParams, common_name: &str) -> Result<Issued> {
         params.distinguished_name.push(DnType::CommonName, common_name);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let cert_pem = params.signed_by(&key, &self.issuer)?.pem();
         let key_pem = key.serialize_pem();
         secrets::keep(&key_pem);
         Ok(Issued { cert_pem, key_pem })
     }
+}
+
+/// `version_1` spells out the algorithm of this curve, so the curve must not follow rcgen's default.
+fn new_key() -> Result<KeyPair> {
+    Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }
 
 fn authority_named(name: &str) -> CertificateParams {
