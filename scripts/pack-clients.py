@@ -54,7 +54,7 @@ def pack_node(source: Path, output: Path) -> None:
 
 def pack_jvm(source: Path, output: Path, committed_at: str) -> None:
     if not (shutil.which("mvn") and shutil.which("javac")):
-        sys.exit("the JVM library needs javac and mvn: install default-jdk and maven")
+        sys.exit("the JVM library needs javac and mvn: install JDK 25 and Maven 3.10")
     shutil.copyfile(source / "LICENSE", source / "src/main/resources/META-INF/LICENSE")
     options = ["--quiet", "--batch-mode", "-Dmaven.test.skip", f"-Dproject.build.outputTimestamp={committed_at}"]
     goals = ["package", "source:jar-no-fork", "javadoc:jar"]

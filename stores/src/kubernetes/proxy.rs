@@ -1,7 +1,6 @@
 //! Whether the environment demands a proxy for the API server. The rules are those of kubectl.
 //!
-//! The libraries' own rules differ: kube compares `NO_PROXY` with the proxy instead of the server, and hyper-util knows
-//! no ports, no `*.domain`, and no `*` for IP addresses.
+//! The libraries' own rules differ: their `NO_PROXY` knows no ports and no `*.domain`.
 
 use std::net::IpAddr;
 
