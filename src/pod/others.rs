@@ -203,7 +203,7 @@ impl OtherPods {
                     return Ok(Removal::Done { had_label });
                 }
                 // The pod was deleted. If a new pod with its name gets the leader's label, the watch reports that.
-                Err(fault) if fault.code == ApiCode::NotFound => return Ok(Removal::Done { had_label: false }),
+                Err(fault) if fault.is_missing() => return Ok(Removal::Done { had_label: false }),
                 Err(fault) if fault.code == ApiCode::Conflict => match pods.get(Selection::Others, &pod.name).await? {
                     Some(fresh) => pod = fresh,
                     None => return Ok(Removal::Done { had_label: false }),

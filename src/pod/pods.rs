@@ -19,7 +19,7 @@ use super::status::PodObject;
 use super::summary::PodSummary;
 use super::{LabelConfig, Labels};
 use crate::input::check_pod_name;
-use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, Clients, with_timeout};
+use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, Clients, unless_missing, with_timeout};
 
 /// The most pods with the leader's label in one list. Normally there is one, or two after a crash. If another program
 /// labels more, the rest is found when the watch is opened again.
@@ -120,7 +120,7 @@ impl Pods {
     pub(super) async fn get(&mut self, selection: Selection, name: &str) -> Result<Option<PodMetadata>, ApiFault> {
         let operation = ApiOperation::Get;
         let api = self.api(operation).await?;
-        let found = with_timeout(operation, api.get_metadata_opt(name)).await;
+        let found = unless_missing(with_timeout(operation, api.get_metadata(name)).await);
         let found = self.report_result(operation, selection, found).await?;
         found.map(|found| self.read(operation, &found)).transpose()
     }
@@ -334,7 +334,9 @@ impl Pods {
                 // These are normal: two writers cause conflicts, and other pods may be deleted at any time.
                 let ordinary = match fault.code {
                     ApiCode::Conflict => true,
-                    ApiCode::NotFound => operation == ApiOperation::Patch && selection == Selection::Others,
+                    ApiCode::NotFound => {
+                        fault.is_missing() && operation == ApiOperation::Patch && selection == Selection::Others
+                    }
                     ApiCode::Unauthorized
                     | ApiCode::Forbidden
                     | ApiCode::Throttled

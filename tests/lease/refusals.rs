@@ -11,8 +11,9 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use bellwether::election::{Holder, RecordSpec};
 use bellwether::ids::{Identity, Server};
 use bellwether::jobs::Jobs;
-use bellwether::stores::contract::{ConditionalWrite, WritePurpose};
+use bellwether::stores::contract::{ClaimsUser, ConditionalWrite, WritePurpose};
 use bellwether::stores::settings::parse_store;
+use bellwether_core::locks::{Answer, Call, Operation, PeerOperation, SessionId, Subject};
 use bellwether_core::once::{Ending, JobName, RunId};
 use bellwether_core::records::Unchanged;
 use serde_json::{Value, json};
@@ -132,6 +133,26 @@ async fn a_run_that_began_before_a_restart_does_not_wait_either() -> Result<()> 
     Ok(())
 }
 
+/// A process whose session counts as missing loses its locks to others at once.
+#[tokio::test]
+async fn only_the_api_server_can_say_that_a_session_or_a_job_is_missing() -> Result<()> {
+    let server = BusyServer::start()?;
+    let flags = server.flags();
+    let store = parse_store(&flags.each_ref().map(String::as_str)).map_err(|it| anyhow!("{it:?}"))?;
+    let (claims, records, id) = (store.claims(ClaimsUser::Command), store.records(), SessionId(7));
+    let operation = Operation::Peer(PeerOperation::ReadSession(id));
+    let read = Call { subject: Subject::Peer(id), server: Server::ONLY, operation };
+    ensure!(claims.call(read.clone(), PATIENCE).await == Ok(Answer::Sessions(Vec::new())));
+    ensure!(records.read(&job("nightly")).await?.stored.is_none());
+
+    server.state().has_no_route = true;
+    let session = claims.call(read, PATIENCE).await;
+    ensure!(session.is_err(), "{session:?}");
+    let record = records.read(&job("nightly")).await;
+    ensure!(record.is_err(), "{record:?}");
+    Ok(())
+}
+
 fn job(name: &str) -> JobName {
     JobName::parse(name).expect("the name is valid")
 }
@@ -156,6 +177,8 @@ struct BusyServer {
 #[derive(Default)]
 struct ServerState {
     refuses_next: bool,
+    /// A proxy before the API server responds in its place.
+    has_no_route: bool,
     is_stopped: bool,
     /// When each request arrived.
     asked: Vec<Instant>,
@@ -220,6 +243,7 @@ fn answer(mut stream: &TcpStream, state: &Mutex<ServerState>) -> Result<()> {
     // Priority and fairness names the time only in the header.
     let (status, header, body) = match (std::mem::take(&mut state.refuses_next), &state.lease) {
         (true, _) => (429, format!("retry-after: {}\r\n", RETRY_AFTER.as_secs()), json!("Too many requests")),
+        _ if state.has_no_route => (404, String::new(), json!("404 page not found")),
         _ if is_list => (200, String::new(), json!({"metadata": {}, "items": []})),
         (false, Some(lease)) => (200, String::new(), lease.clone()),
         (false, None) => (404, String::new(), json!({"status": "Failure", "reason": "NotFound", "code": 404})),

@@ -75,7 +75,7 @@ pub enum ApiCode {
     Unauthorized,
     /// 403: a right is missing, or a quota is full.
     Forbidden,
-    /// 404: the object does not exist.
+    /// 404: the object does not exist, or a proxy has no route to the API server.
     NotFound,
     /// 409: the object has changed since it was read, or exists already.
     Conflict,
@@ -152,6 +152,7 @@ pub struct ApiFault {
     pub retry_after: Option<Duration>,
     /// Whether the API server sent this failure itself.
     answered: bool,
+    is_missing: bool,
     /// For [`ApiCode::Unusable`]: the files are slow, or are being replaced.
     pub(crate) may_pass: bool,
 }
@@ -159,7 +160,15 @@ pub struct ApiFault {
 impl ApiFault {
     /// A failure without an answer of the API server.
     pub fn new(operation: ApiOperation, code: ApiCode, message: impl Into<String>) -> Self {
-        Self { operation, code, message: message.into(), retry_after: None, answered: false, may_pass: false }
+        Self {
+            operation,
+            code,
+            message: message.into(),
+            retry_after: None,
+            answered: false,
+            is_missing: false,
+            may_pass: false,
+        }
     }
 
     /// No client could be created.
@@ -183,6 +192,12 @@ impl ApiFault {
             | ApiCode::Unusable
             | ApiCode::Other => false,
         }
+    }
+
+    /// Whether the API server says that the object does not exist. A 404 alone does not prove that: a proxy without a
+    /// route sends one too.
+    pub const fn is_missing(&self) -> bool {
+        self.is_missing
     }
 
     /// Whether a `ResourceQuota` has no room for the object. No right is missing then.
@@ -231,6 +246,7 @@ impl ApiFault {
             message: if status.message.is_empty() { status.reason.clone() } else { status.message.clone() },
             retry_after: retry_after.map(|seconds| Duration::from_secs(seconds.into())),
             answered: true,
+            is_missing: status.reason == "NotFound",
             may_pass: false,
         }
     }
@@ -239,6 +255,17 @@ impl ApiFault {
 impl fmt::Display for ApiFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}: {}", self.operation.as_str(), self.code.as_str(), self.message)
+    }
+}
+
+/// The result of a read, with `None` for an object that [is missing](ApiFault::is_missing).
+///
+/// # Errors
+/// Any other failure of the read.
+pub fn unless_missing<T>(read: Result<T, ApiFault>) -> Result<Option<T>, ApiFault> {
+    match read {
+        Err(fault) if fault.is_missing() => Ok(None),
+        read => read.map(Some),
     }
 }
 

@@ -14,7 +14,7 @@ mod transport;
 
 pub use self::access::{ClientCache, with_timeout};
 pub use self::client::{ApiServerAccess, Clients, OwnObject};
-pub use self::fault::{ApiCode, ApiFault, ApiOperation};
+pub use self::fault::{ApiCode, ApiFault, ApiOperation, unless_missing};
 pub use self::kubeconfig::KubeconfigFile;
 pub use self::times::{micro_time, wall_time_of};
 pub(crate) use self::transport::{ATTEMPT_TIMEOUT, AttemptTimeout};

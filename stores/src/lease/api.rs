@@ -21,7 +21,9 @@ use super::items::Items;
 use super::{LeaseConfig, OPERATION, lease_resource};
 use crate::clock;
 use crate::input::HumanDuration;
-use crate::kubernetes::{ApiCode, ApiFault, AttemptTimeout, ClientCache, Clients, OwnObject, ServerClock};
+use crate::kubernetes::{
+    ApiCode, ApiFault, AttemptTimeout, ClientCache, Clients, OwnObject, ServerClock, unless_missing,
+};
 use crate::time::Instant;
 
 /// After how many seconds the API server ends a watch. The library allows less than five minutes.
@@ -181,7 +183,8 @@ impl Leases {
     }
 
     pub(super) async fn get(&self, name: &str) -> Result<Option<DynamicObject>, LeaseError> {
-        self.api().await?.get_opt(name).await.map_err(|error| self.fail_with(&error))
+        let read = self.api().await?.get(name).await.map_err(|error| ApiFault::of(OPERATION, &error));
+        unless_missing(read).map_err(|fault| self.fail(fault))
     }
 
     pub(super) async fn list(&self, params: &ListParams) -> Result<ObjectList<DynamicObject>, LeaseError> {
