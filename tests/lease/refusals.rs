@@ -135,21 +135,37 @@ async fn a_run_that_began_before_a_restart_does_not_wait_either() -> Result<()> 
 
 /// A process whose session counts as missing loses its locks to others at once.
 #[tokio::test]
-async fn only_the_api_server_can_say_that_a_session_or_a_job_is_missing() -> Result<()> {
+async fn a_response_that_is_about_no_lease_proves_nothing() -> Result<()> {
     let server = BusyServer::start()?;
     let flags = server.flags();
     let store = parse_store(&flags.each_ref().map(String::as_str)).map_err(|it| anyhow!("{it:?}"))?;
     let (claims, records, id) = (store.claims(ClaimsUser::Command), store.records(), SessionId(7));
-    let operation = Operation::Peer(PeerOperation::ReadSession(id));
-    let read = Call { subject: Subject::Peer(id), server: Server::ONLY, operation };
-    ensure!(claims.call(read.clone(), PATIENCE).await == Ok(Answer::Sessions(Vec::new())));
-    ensure!(records.read(&job("nightly")).await?.stored.is_none());
+    let call = |operation| claims.call(Call { subject: Subject::Peer(id), server: Server::ONLY, operation }, PATIENCE);
+    let reads = [PeerOperation::ReadSession(id), PeerOperation::ListSessions].map(Operation::Peer);
+    for read in reads.clone() {
+        ensure!(call(read).await == Ok(Answer::Sessions(Vec::new())));
+    }
+    let nightly = job("nightly");
+    ensure!(records.read(&nightly).await?.stored.is_none());
+    let version = records.replace(&nightly, &first_write()).await?.context("the name is free")?;
+    let second_write =
+        ConditionalWrite { unchanged: Unchanged { server: Server::ONLY, version: Some(version) }, ..first_write() };
 
-    server.state().has_no_route = true;
-    let session = claims.call(read, PATIENCE).await;
-    ensure!(session.is_err(), "{session:?}");
-    let record = records.read(&job("nightly")).await;
-    ensure!(record.is_err(), "{record:?}");
+    let mut believed = Vec::new();
+    for response in [
+        (404, json!("404 page not found")),
+        (404, json!({"kind": "Status", "status": "Failure", "reason": "NotFound", "details": {}, "code": 404})),
+        (200, json!({"status": "ok"})),
+    ] {
+        server.state().proxy_response = Some(response.clone());
+        let mut believe = |what: String| believed.push(format!("{response:?}: {what}"));
+        for read in reads.clone() {
+            call(read).await.map(|it| believe(format!("{it:?}"))).ok();
+        }
+        records.read(&nightly).await.map(|it| believe(format!("{it:?}"))).ok();
+        records.replace(&nightly, &second_write).await.map(|it| believe(format!("the write: {it:?}"))).ok();
+    }
+    ensure!(believed.is_empty(), "{believed:#?}");
     Ok(())
 }
 
@@ -177,8 +193,8 @@ struct BusyServer {
 #[derive(Default)]
 struct ServerState {
     refuses_next: bool,
-    /// A proxy before the API server responds in its place.
-    has_no_route: bool,
+    /// The status and body with which a proxy responds in the place of the API server.
+    proxy_response: Option<(u16, Value)>,
     is_stopped: bool,
     /// When each request arrived.
     asked: Vec<Instant>,
@@ -243,10 +259,14 @@ fn answer(mut stream: &TcpStream, state: &Mutex<ServerState>) -> Result<()> {
     // Priority and fairness names the time only in the header.
     let (status, header, body) = match (std::mem::take(&mut state.refuses_next), &state.lease) {
         (true, _) => (429, format!("retry-after: {}\r\n", RETRY_AFTER.as_secs()), json!("Too many requests")),
-        _ if state.has_no_route => (404, String::new(), json!("404 page not found")),
+        _ if let Some((status, body)) = &state.proxy_response => (*status, String::new(), body.clone()),
         _ if is_list => (200, String::new(), json!({"metadata": {}, "items": []})),
         (false, Some(lease)) => (200, String::new(), lease.clone()),
-        (false, None) => (404, String::new(), json!({"status": "Failure", "reason": "NotFound", "code": 404})),
+        (false, None) => (
+            404,
+            String::new(),
+            json!({"status": "Failure", "reason": "NotFound", "details": {"name": "any"}, "code": 404}),
+        ),
     };
     let body = body.to_string();
     Ok(write!(

@@ -194,8 +194,8 @@ impl ApiFault {
         }
     }
 
-    /// Whether the API server says that the object does not exist. A 404 alone does not prove that: a proxy without a
-    /// route sends one too.
+    /// Whether the API server says that the object does not exist. A 404 that names no object does not prove that: a
+    /// proxy without a route sends one too.
     pub const fn is_missing(&self) -> bool {
         self.is_missing
     }
@@ -246,7 +246,7 @@ impl ApiFault {
             message: if status.message.is_empty() { status.reason.clone() } else { status.message.clone() },
             retry_after: retry_after.map(|seconds| Duration::from_secs(seconds.into())),
             answered: true,
-            is_missing: status.reason == "NotFound",
+            is_missing: status.reason == "NotFound" && status.details.as_ref().is_some_and(|it| !it.name.is_empty()),
             may_pass: false,
         }
     }

@@ -184,7 +184,7 @@ impl Leases {
 
     pub(super) async fn get(&self, name: &str) -> Result<Option<DynamicObject>, LeaseError> {
         let read = self.api().await?.get(name).await.map_err(|error| ApiFault::of(OPERATION, &error));
-        unless_missing(read).map_err(|fault| self.fail(fault))
+        self.about(name, unless_missing(read).map_err(|fault| self.fail(fault))?)
     }
 
     pub(super) async fn list(&self, params: &ListParams) -> Result<ObjectList<DynamicObject>, LeaseError> {
@@ -226,8 +226,9 @@ impl Leases {
             let bytes = body.fill_buf().await.map_err(kube::Error::ReadEvents).map_err(fail)?;
             let length = bytes.len();
             if length == 0 {
-                let cut =
-                    || self.fail(ApiFault::new(OPERATION, ApiCode::Other, "a list of Leases has ended too early"));
+                let cut = || {
+                    self.fail(ApiFault::new(OPERATION, ApiCode::Other, "the response is no complete list of Leases"))
+                };
                 return items.is_complete().then_some(()).ok_or_else(cut);
             }
             for item in bytes.iter().filter_map(|byte| items.push(*byte)) {
@@ -245,7 +246,7 @@ impl Leases {
         match self.api().await?.create(&self.post_params(), object).await {
             // A ResourceQuota that many requests change at once also causes a 409, with another reason.
             Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => Ok(None),
-            created => created.map(Some).map_err(|error| self.fail_with(&error)),
+            created => self.about(&object.name_any(), Some(created.map_err(|error| self.fail_with(&error))?)),
         }
     }
 
@@ -261,7 +262,8 @@ impl Leases {
         object: &DynamicObject,
     ) -> Result<Option<DynamicObject>, LeaseError> {
         let params = PostParams { field_manager: manager.map(str::to_owned), ..self.post_params() };
-        self.unless_changed(self.api().await?.replace(&object.name_any(), &params, object).await)
+        let name = object.name_any();
+        self.about(&name, self.unless_changed(self.api().await?.replace(&name, &params, object).await)?)
     }
 
     pub(super) async fn delete(
@@ -273,7 +275,7 @@ impl Leases {
         let preconditions = Some(Preconditions { uid: Some(uid.to_owned()), resource_version });
         let answer = self.api().await?.delete(name, &DeleteParams { preconditions, ..DeleteParams::default() }).await;
         let Some(answer) = self.unless_changed(answer)? else { return Ok(Deletion::Conflict) };
-        let finalizers = answer.left().and_then(|object| object.metadata.finalizers);
+        let finalizers = self.about(name, answer.left())?.and_then(|object| object.metadata.finalizers);
         Ok(finalizers.filter(|all| !all.is_empty()).map_or(Deletion::Done, Deletion::Waits))
     }
 
@@ -319,9 +321,23 @@ impl Leases {
     /// Only these two answers prove that a write has changed nothing, and never will.
     fn unless_changed<T>(&self, result: kube::Result<T>) -> Result<Option<T>, LeaseError> {
         match result.map_err(|error| ApiFault::of(OPERATION, &error)) {
-            Err(ApiFault { code: ApiCode::Conflict | ApiCode::NotFound, .. }) => Ok(None),
+            Err(fault) if fault.code == ApiCode::Conflict || fault.is_missing() => Ok(None),
+            Err(ApiFault { code: ApiCode::NotFound, .. }) => Err(self.fail_with_foreign_response()),
             result => result.map(Some).map_err(|fault| self.fail(fault)),
         }
+    }
+
+    /// Any JSON object reads as an empty Lease, so only its name shows that the API server has sent it.
+    fn about(&self, name: &str, object: Option<DynamicObject>) -> Result<Option<DynamicObject>, LeaseError> {
+        match object {
+            Some(object) if object.metadata.name.as_deref() != Some(name) => Err(self.fail_with_foreign_response()),
+            object => Ok(object),
+        }
+    }
+
+    fn fail_with_foreign_response(&self) -> LeaseError {
+        let message = "the response is about no Lease; check the address of the API server, and any proxy before it";
+        self.fail(ApiFault::new(OPERATION, ApiCode::Unavailable, message))
     }
 
     fn post_params(&self) -> PostParams {

@@ -20,7 +20,9 @@ pub(super) struct Items {
     /// The bracket of the list's field that is being read. Its `metadata` may also contain objects.
     field: u8,
     text: Text,
-    is_complete: bool,
+    has_ended: bool,
+    /// The list without what is inside of its fields' brackets.
+    outline: Vec<u8>,
     item: Vec<u8>,
 }
 
@@ -40,9 +42,12 @@ impl Items {
             }
             (Text::Outside, b'}' | b']') => {
                 self.depth = self.depth.saturating_sub(1);
-                self.is_complete = self.depth == 0;
+                self.has_ended = self.depth == 0;
             }
             (Text::Outside | Text::Inside, _) => {}
+        }
+        if self.depth == 1 && self.outline.len() < ITEM_BYTES_MAX {
+            self.outline.push(byte);
         }
         let is_in_item = self.is_in_item();
         if (was_in_item || is_in_item) && self.item.len() < ITEM_BYTES_MAX {
@@ -55,9 +60,9 @@ impl Items {
         self.depth > ITEM_DEPTH && self.field == b'['
     }
 
-    /// Whether the list has reached its end.
-    pub(super) const fn is_complete(&self) -> bool {
-        self.is_complete
+    /// Whether the JSON has reached its end, and is a list. Other JSON, as from a proxy, must not count as an empty one.
+    pub(super) fn is_complete(&self) -> bool {
+        self.has_ended && String::from_utf8_lossy(&self.outline).contains(r#""items""#)
     }
 }
 
