@@ -257,7 +257,7 @@ impl Wire for Http2 {
 
 fn parse(fields: &str) -> Result<HeaderMap> {
     let fields = fields.split("; ").filter_map(|line| line.split_once(':'));
-    fields.map(|(name, value)| Ok((name.parse::<HeaderName>()?, value.trim().parse()?))).collect()
+    fields.map(|(name, value)| Ok((name.parse::<HeaderName>()?, value.trim().as_bytes().try_into()?))).collect()
 }
 
 /// The library keeps only the order of the headers with the same name.
