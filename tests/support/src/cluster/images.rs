@@ -39,7 +39,7 @@ impl Image {
         let mut programs = ["bin/sh", "bin/busybox", "bin/wget"].map(|place| (&*shell, place)).to_vec();
         // `exec.container` runs the sidecar's program in this image, and only a release build is static.
         let libraries = libraries_of(&built_sidecar()?)?;
-        programs.extend(libraries.iter().map(|library| (Path::new(library), library.trim_start_matches('/'))));
+        programs.extend(libraries.iter().map(|(library, place)| (Path::new(library), place.as_str())));
         let busybox = Self::of_programs(folder, "busybox:1.37", &programs, r#"{"Cmd": ["sh"]}"#)?;
         let forever = r#"{"Entrypoint": ["/busybox", "sleep", "infinity"]}"#;
         let sandbox = Self::of_programs(folder, SANDBOX_IMAGE, &[(&shell, "busybox")], forever)?;
@@ -95,18 +95,23 @@ fn root_with(folder: &Path, name: &str, programs: &[(&Path, &str)]) -> Result<Pa
     };
     for (program, place) in programs {
         copy(program, place)?;
-        for library in libraries_of(program)? {
-            copy(Path::new(&library), library.trim_start_matches('/'))?;
+        for (library, place) in libraries_of(program)? {
+            copy(Path::new(&library), &place)?;
         }
     }
     Ok(root)
 }
 
-/// The libraries that a program loads when it starts. A statically linked program has none, and `ldd` then fails.
-fn libraries_of(program: &Path) -> Result<Vec<String>> {
+/// The libraries that a program loads when it starts, each with its place in an image. A statically linked program has
+/// none, and `ldd` then fails.
+fn libraries_of(program: &Path) -> Result<Vec<(String, String)>> {
     let listed = Command::new("ldd").arg(program).output().context("cannot run ldd")?;
     let listed = String::from_utf8(listed.stdout)?;
-    // The format is `name => /path (address)`, and for the loader `/path (address)`.
-    let path = |line: &str| line.split_whitespace().find(|word| word.starts_with('/')).map(str::to_owned);
-    Ok(listed.lines().filter_map(path).collect())
+    let library = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        // An image has no ld.so.cache, so its loader would miss the library of a compiler in /opt.
+        [name, "=>", path, _address] if !name.starts_with('/') => Some((path.to_owned(), format!("usr/lib/{name}"))),
+        [loader, ..] => Some((loader.to_owned(), loader.strip_prefix('/')?.to_owned())),
+        [] => None,
+    };
+    Ok(listed.lines().filter_map(library).collect())
 }
