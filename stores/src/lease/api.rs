@@ -336,7 +336,8 @@ impl Leases {
     }
 
     fn fail_with_foreign_response(&self) -> LeaseError {
-        let message = "the response is about no Lease; check the address of the API server, and any proxy before it";
+        let message =
+            "the response does not name the requested Lease; check the API server's address, and any proxy before it";
         self.fail(ApiFault::new(OPERATION, ApiCode::Unavailable, message))
     }
 
