@@ -11,8 +11,9 @@ readonly actors_for_oldest_release=65568a45
 
 # fill_release FOLDER COMMIT COMMIT_OF_ACTORS
 #
-# Uses the crates that were compiled for the tests. For that it needs their target folder, their profile and their
-# features. An example gets the features of the dev-dependencies, and does not replace today's program. The core gets another
+# Uses the crates that were compiled for the tests, where the release has the same versions. For that it needs their target
+# folder, their profile and their features.
+# An example gets the features of the dev-dependencies, and does not replace today's program. The core gets another
 # profile: with the same version and profile, cargo would take today's crates for those of the release.
 fill_release() {
   local folder=$1 commit=$2 actors=$3 source=$1/source target=${CARGO_TARGET_DIR:-$root/target}
