@@ -6,7 +6,6 @@
 use strum::IntoStaticStr;
 
 use super::not_leading::NotLeading;
-use super::pod_conflict::{ConflictCause, PodConflict};
 use crate::workers::{Worker, WorkerLoss};
 
 /// Whether a replica can lead.
@@ -33,7 +32,7 @@ impl Ability {
     fn of_one(why: NotLeading) -> Self {
         match why {
             NotLeading::LockHeld(_) | NotLeading::LockFree => Self::Able,
-            NotLeading::OtherLock(PodConflict { cause: ConflictCause::HigherEpoch(_), .. }) => Self::Blocked(why),
+            NotLeading::OtherLock(ref conflict) if conflict.needs_a_person() => Self::Blocked(why),
             NotLeading::Starting
             | NotLeading::Unconfirmed
             | NotLeading::SilentHolder(_)

@@ -145,6 +145,8 @@ pub enum PodCondition {
 pub enum LockCheck {
     /// The search for such pods has no result yet, so this candidate does not join the election yet.
     Pending,
+    /// No pod is in the way, so jobs and named locks are granted. The search is repeated before this candidate joins.
+    Deferred,
     /// No pod is known that this candidate has to wait for.
     Passed,
     /// This candidate must not lead, because its lock would not keep the named pod from acting as leader too.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::ids::Epoch;
+use crate::ids::{Epoch, Term};
 
 /// A pod beside which this candidate must not lead.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -18,12 +18,14 @@ pub struct PodConflict {
 pub enum ConflictCause {
     /// The pod's lock has another name or kind.
     OtherLock,
-    /// The pod's revision leads with a term that this candidate's lock does not show.
+    /// The pod's store has none of this candidate's addresses, or the pod has led at the same time as this candidate.
     OtherStore,
     /// The pod runs the command without `bellwether exec`.
     Unwrapped,
     /// The pod's revision leads with this epoch, so this candidate's fencing tokens would be lower.
     HigherEpoch(Epoch),
+    /// The pod has reached this term, and this candidate's store would issue a lower one. The pod may have gone.
+    HigherTerm(Term),
 }
 
 impl From<&str> for PodConflict {
@@ -33,6 +35,12 @@ impl From<&str> for PodConflict {
 }
 
 impl PodConflict {
+    /// Whether the end of the rollout would not end the wait.
+    #[must_use]
+    pub const fn needs_a_person(&self) -> bool {
+        matches!(self.cause, ConflictCause::HigherEpoch(_) | ConflictCause::HigherTerm(_))
+    }
+
     /// The cause and the fix, for people.
     #[must_use]
     pub fn sentence(&self) -> String {
@@ -42,8 +50,8 @@ impl PodConflict {
                 "give all pods the same settings for the election and its lock",
             ),
             ConflictCause::OtherStore => (
-                "seems to use another store, because this sidecar's lock does not show the older pods' leader",
-                "give all pods the same etcd cluster, database and schema, or folder",
+                "seems to use another store, and may lead with it",
+                "give all pods an address of the same etcd cluster or database",
             ),
             ConflictCause::Unwrapped => ("runs its program without bellwether exec", "delete them"),
             ConflictCause::HigherEpoch(epoch) => {
@@ -51,6 +59,14 @@ impl PodConflict {
                     "the pod {} has the epoch {epoch}, which is higher than this sidecar's, so the fencing token would \
                      fall; give the new pods --epoch {epoch} (election.epoch in the charts)",
                     self.pod
+                );
+            }
+            ConflictCause::HigherTerm(Term { epoch, token }) => {
+                return format!(
+                    "the pod {} has reached the term {epoch}/{token}, and this sidecar's store would issue a lower one, so \
+                     the fencing token would fall; give the new pods --epoch {} (election.epoch in the charts)",
+                    self.pod,
+                    epoch.0.saturating_add(1)
                 );
             }
         };

@@ -99,8 +99,10 @@ impl LabelReporter {
             LockCheck::Failed(conflict) => {
                 warn!(pod = %conflict.pod, "this sidecar does not lead: {}", conflict.sentence());
             }
-            LockCheck::Passed if waited => info!("no other pod keeps this sidecar from leading any more"),
-            LockCheck::Passed | LockCheck::Pending => {}
+            LockCheck::Passed | LockCheck::Deferred if waited => {
+                info!("no other pod keeps this sidecar from leading any more");
+            }
+            LockCheck::Passed | LockCheck::Deferred | LockCheck::Pending => {}
         }
     }
 

@@ -108,7 +108,9 @@ impl Leadership {
             (_, AppStatus::Unhealthy) => Some(NotLeading::AppUnhealthy(cause())),
             (_, AppStatus::Starting | AppStatus::NotStarted) => Some(NotLeading::AppStarting(cause())),
             _ if self.deletion != Deletion::None => Some(NotLeading::PodDeleted),
-            (LockCheck::Pending, AppStatus::NotChecked | AppStatus::Healthy) => Some(NotLeading::Starting),
+            (LockCheck::Pending | LockCheck::Deferred, AppStatus::NotChecked | AppStatus::Healthy) => {
+                Some(NotLeading::Starting)
+            }
             (LockCheck::Passed, AppStatus::NotChecked | AppStatus::Healthy) => {
                 self.hook.paused_until().map(|_| NotLeading::CoolingDown(Reason::WorkFailed))
             }
