@@ -75,7 +75,7 @@ spec:
         variables.changedLabels.filter(key, !(key in ['bellwether.dev/role', 'bellwether.dev/election', 'bellwether.dev/lock'] || key in variables.allowedKeys))
     - name: refusedAnnotations
       expression: >-
-        variables.changedAnnotations.filter(key, !(key == 'bellwether.dev/term' || key in variables.costKeys || key in variables.allowedKeys
+        variables.changedAnnotations.filter(key, !(key in ['bellwether.dev/term', 'bellwether.dev/store'] || key in variables.costKeys || key in variables.allowedKeys
         || key in variables.openShiftKeys))
     # The second annotation says which deletion cost this sidecar has set.
     - name: costWasAbsentOrOwn
@@ -114,6 +114,10 @@ spec:
         !('bellwether.dev/lock' in variables.changedLabels)
         || (variables.own && 'bellwether.dev/lock' in variables.labelsAfter && variables.labelsAfter['bellwether.dev/lock'].matches('^[0-9a-f]{16}$'))
       message: the label bellwether.dev/lock may only be set on the sidecar's own pod, to 16 hexadecimal digits
+    - expression: >-
+        !('bellwether.dev/store' in variables.changedAnnotations) || (variables.own && 'bellwether.dev/store' in variables.annotationsAfter
+        && variables.annotationsAfter['bellwether.dev/store'].matches('^[0-9a-f]{16}(,[0-9a-f]{16})*$'))
+      message: the annotation bellwether.dev/store may only be set on the sidecar's own pod, to a list of hashes
     - expression: size(variables.refusedLabels) == 0
       messageExpression: >-
         'the label ' + variables.refusedLabels[0] + ' may not change. ' + variables.advice

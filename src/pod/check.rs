@@ -2,11 +2,12 @@
 
 use serde_json::json;
 
+use super::conflicts::{Conflicts, Standing};
 use super::events::EventRecorder;
 use super::metadata::{LabelPlan, PodMetadata};
-use super::pods::{PodSearch, Pods, Selection};
+use super::pods::{Pods, Selection};
 use super::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
-use crate::election::{ConflictCause, Participation, PodConflict, Role};
+use crate::election::{Participation, Role};
 use crate::ids::{Revision, Term};
 use crate::stores::contract::{CheckRequest, Findings, Topic, Verdict};
 use crate::stores::kubernetes::{ApiFault, ApiOperation};
@@ -40,13 +41,13 @@ async fn try_label(
     request: &CheckRequest,
     found: &mut Findings,
 ) -> Result<(), ApiFault> {
-    let Labels { role_key, leader, election_key, election, term_key, lock_key, .. } = &config.labels;
+    let Labels { role_key, leader, election_key, election, term_key, store_key, addresses, .. } = &config.labels;
     let own = pods.own_for_lock_check().await?;
     pods.get(Selection::Own, &own.name).await?;
     let leaders = pods.list(Selection::Others).await?;
     pods.watch(Selection::Others, &leaders.version).await?;
     found.pass(Topic::Label, format!("may get, list and watch the pods in the namespace {}", pods.namespace()));
-    if let LabelPlan::Foreign(other) = own.plan_for_lock(&config.labels) {
+    if let LabelPlan::Foreign(other) = own.plan_for_lock(&config.labels, true) {
         let why = format!("the pod has the label {election_key}={other} of another election");
         found.fail(Topic::Label, format!("{why}, so it is not labelled; correct that label or --election"));
         return Ok(());
@@ -54,20 +55,22 @@ async fn try_label(
     if request.part == Participation::Observer {
         return Ok(());
     }
-    if let Some((pod, epoch)) = leaders.pods.iter().find_map(|it| Some((it, own.higher_epoch_of(it, request.epoch)?))) {
-        let conflict = PodConflict { pod: pod.name.as_str().into(), cause: ConflictCause::HigherEpoch(epoch) };
-        found.fail(Topic::Label, conflict.sentence());
-    }
-    if let Some(other) = pods.next(&mut PodSearch::in_election(&config.labels, &config.labels.of_other_lock())).await? {
-        let why = format!("the pod {} uses another lock, and newer pods do not lead while it runs", other.name);
-        let fix = "give all pods the same --lock, --namespace and name of the lock";
-        found.warn(Topic::Label, format!("{why}; {fix}: kubectl get pods -L {lock_key} shows which differ"));
+    if let Some(conflict) = Conflicts::new(request.epoch, false).find(pods, &own, Standing::Hidden).await? {
+        let verdict = if conflict.needs_a_person() { Verdict::Failed } else { Verdict::Warning };
+        found.add(verdict, Topic::Label, conflict.sentence());
     }
     // The patch names no version, so it cannot conflict with one of the running sidecar.
     let patch =
         json!({"metadata": {"labels": {role_key: leader, election_key: election}, "annotations": {term_key: "0/1"}}});
     pods.patch_own(ApiOperation::Patch, patch).await?;
     found.pass(Topic::Label, format!("may label the pod {} with {role_key}={leader}", own.name));
+    let patch = json!({"metadata": {"labels": {election_key: election}, "annotations": {store_key: addresses}}});
+    if addresses.is_some()
+        && let Err(fault) = pods.patch_own(ApiOperation::LockLabel, patch).await
+    {
+        let harm = "so a pod with another store could lead beside it; apply the admission policy of this version";
+        found.warn(Topic::Label, format!("the pod cannot show its store ({}), {harm}", fault.message));
+    }
     match try_event(pods, &own, request).await {
         Ok(()) => found.pass(Topic::Events, "may create events"),
         Err(fault) => {

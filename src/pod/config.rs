@@ -98,6 +98,10 @@ pub struct Labels {
     pub lock_key: String,
     /// Its value on this pod.
     pub lock: String,
+    /// The annotation that shows which store the pod uses.
+    pub store_key: String,
+    /// Its value on this pod; `None`: the store has no address, or is the API server that has the pod.
+    pub addresses: Option<String>,
 }
 
 impl Labels {

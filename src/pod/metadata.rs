@@ -1,5 +1,7 @@
 //! Compares a pod's labels and term annotation with what they should be, and builds the patch. Does no IO.
 
+use std::time::Duration;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Map, Value, json};
 
@@ -15,6 +17,9 @@ use crate::time::WallTime;
 
 /// The name of this program in a pod's `managedFields`.
 pub(super) const FIELD_MANAGER: &str = "bellwether";
+/// A pod counts for this long after the deadline of its deletion. The deadline is rounded down to a second, and its
+/// leader's last response is valid for another one.
+const DEADLINE_SLACK: Duration = Duration::from_secs(3);
 
 /// What a pod's metadata says about the election.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,8 +33,10 @@ pub(super) struct PodMetadata {
     /// Whether a sidecar has written the election's label, which means that the pod's template lacks that label.
     pub(super) is_election_added: bool,
     pub(super) revision: Option<TemplateRevision>,
-    /// The label that says which leader lock the pod's sidecar uses. An older sidecar does not set this label.
+    /// The label that says which leader lock the pod's sidecar uses.
     lock: Option<String>,
+    /// The annotation with the hashes of its store's addresses. An admission policy may have refused it.
+    addresses: Option<String>,
     /// The term in the pod's annotation: the last term that the pod led, or that of a later leader that patched it.
     pub(super) seen_term: Option<Term>,
     /// The exact text of the term annotation. One term can have several spellings, such as `0/9` and `0/09`.
@@ -85,7 +92,7 @@ impl PodMetadata {
     /// `None` when the name, the uid or the version is missing. The API server always sends them.
     pub(super) fn read(metadata: &ObjectMeta, labels: &Labels) -> Option<Self> {
         let label = |key: &str| metadata.labels.as_ref().and_then(|labels| labels.get(key)).cloned();
-        let annotation = metadata.annotations.as_ref().and_then(|annotations| annotations.get(&labels.term_key));
+        let annotation = |key: &str| metadata.annotations.as_ref().and_then(|annotations| annotations.get(key));
         let own_fields =
             metadata.managed_fields.iter().flatten().filter(|it| it.manager.as_deref() == Some(FIELD_MANAGER));
         let mut own_labels = own_fields.filter_map(|it| it.fields_v1.as_ref()?.0.pointer("/f:metadata/f:labels"));
@@ -98,8 +105,9 @@ impl PodMetadata {
             is_election_added: own_labels.any(|it| it.get(format!("f:{}", labels.election_key)).is_some()),
             revision: TemplateRevision::of(metadata),
             lock: label(&labels.lock_key),
-            seen_term: annotation.and_then(|text| parse_term(text)),
-            term_text: annotation.cloned(),
+            addresses: annotation(&labels.store_key).cloned(),
+            seen_term: annotation(&labels.term_key).and_then(|text| parse_term(text)),
+            term_text: annotation(&labels.term_key).cloned(),
             cost: DeletionCost::read(metadata, &labels.role_key),
             created: metadata.creation_timestamp.as_ref().and_then(wall_time_of),
             ends_by: metadata.deletion_timestamp.as_ref().and_then(wall_time_of),
@@ -136,7 +144,7 @@ impl PodMetadata {
         if !self.is_of(labels) {
             changes.insert(labels.election_key.clone(), json!(labels.election));
         }
-        self.plan(changes, annotation, labels)
+        self.plan(changes, annotation.map(|text| (&labels.term_key, text)))
     }
 
     /// Plans the patch with which the leader of `term` removes the leader's label from another pod. The patch also
@@ -153,24 +161,37 @@ impl PodMetadata {
         }
         if self.has_other_lock(labels) {
             // The terms of two locks cannot be compared.
-            return self.plan(changes, None, labels);
+            return self.plan(changes, None);
         }
         if let Some(newer) = self.newer_than(term) {
             return LabelPlan::Newer(newer);
         }
-        self.plan(changes, (self.seen_term != Some(term) && !may_use_other_store).then(|| format_term(term)), labels)
+        let is_stamped = self.seen_term != Some(term) && !may_use_other_store;
+        self.plan(changes, is_stamped.then(|| (&labels.term_key, format_term(term))))
     }
 
-    /// Plans the patch that labels the sidecar's own pod with its election and with the leader lock that it uses.
-    pub(super) fn plan_for_lock(&self, labels: &Labels) -> LabelPlan {
-        match &self.election {
-            Some(other) if *other != labels.election => LabelPlan::Foreign(other.clone()),
-            Some(_) if self.lock.as_ref() == Some(&labels.lock) => LabelPlan::Leave,
-            Some(_) | None => {
-                let wanted = [(&labels.election_key, &labels.election), (&labels.lock_key, &labels.lock)];
-                self.plan(wanted.into_iter().map(|(key, value)| (key.clone(), json!(value))).collect(), None, labels)
-            }
+    /// Plans the patch with which the sidecar's own pod shows its election, its leader lock, and perhaps its store.
+    pub(super) fn plan_for_lock(&self, labels: &Labels, with_store: bool) -> LabelPlan {
+        if let Some(other) = self.election.as_ref().filter(|other| **other != labels.election) {
+            return LabelPlan::Foreign(other.clone());
         }
+        let wanted = [(&labels.election_key, &labels.election), (&labels.lock_key, &labels.lock)];
+        let changes = wanted.into_iter().filter(|_| !self.shows_lock(labels));
+        let addresses = labels.addresses.as_ref().filter(|own| with_store && self.addresses.as_ref() != Some(own));
+        self.plan(
+            changes.map(|(key, value)| (key.clone(), json!(value))).collect(),
+            addresses.map(|text| (&labels.store_key, text.clone())),
+        )
+    }
+
+    pub(super) fn shows_lock(&self, labels: &Labels) -> bool {
+        self.is_of(labels) && self.lock.as_ref() == Some(&labels.lock)
+    }
+
+    /// Whether the pod shows addresses of its store, and this sidecar has none of them.
+    pub(super) fn has_other_addresses(&self, labels: &Labels) -> bool {
+        let Some((shown, own)) = self.addresses.as_ref().zip(labels.addresses.as_ref()) else { return false };
+        !shown.split(',').any(|hash| own.split(',').any(|own| own == hash))
     }
 
     pub(super) fn has_other_lock(&self, labels: &Labels) -> bool {
@@ -186,11 +207,15 @@ impl PodMetadata {
         self.election.is_some()
     }
 
-    /// The epoch of the pod `leader`, if that is above `epoch` and `leader` is another revision of the same workload.
-    pub(super) fn higher_epoch_of(&self, leader: &Self, epoch: Epoch) -> Option<Epoch> {
-        let revision = self.revision.as_ref().filter(|own| leader.revision.as_ref() != Some(own))?;
-        let seen = leader.seen_term?.epoch;
-        (seen > epoch && revision.shares_workload(leader.revision.as_ref())).then_some(seen)
+    /// Whether `other` is of the same workload, and of another revision.
+    pub(super) fn is_other_revision(&self, other: &Self) -> bool {
+        self.revision.as_ref().is_some_and(|own| own.shares_workload(other.revision.as_ref()))
+            && self.revision.as_ref().map(|it| &it.hash) != other.revision.as_ref().map(|it| &it.hash)
+    }
+
+    /// Whether the deadline of its deletion has passed. The pod of a lost node stays for ever.
+    pub(super) fn is_overdue(&self, now: WallTime) -> bool {
+        self.ends_by.is_some_and(|end| now >= end.after(DEADLINE_SLACK))
     }
 
     /// Whether `self` is an earlier version of the pod `other`. A watch may report an earlier version after the
@@ -218,12 +243,7 @@ impl PodMetadata {
         self.role.as_ref() == Some(&labels.leader)
     }
 
-    /// Whether the pod has a role label other than the leader's.
-    pub(super) fn stands_by(&self, labels: &Labels) -> bool {
-        self.role.is_some() && !self.leads(labels)
-    }
-
-    fn plan(&self, changes: Map<String, Value>, annotation: Option<String>, labels: &Labels) -> LabelPlan {
+    fn plan(&self, changes: Map<String, Value>, annotation: Option<(&String, String)>) -> LabelPlan {
         if changes.is_empty() && annotation.is_none() {
             return LabelPlan::Leave;
         }
@@ -234,8 +254,8 @@ impl PodMetadata {
         if !changes.is_empty() {
             metadata.insert("labels".into(), Value::Object(changes));
         }
-        if let Some(annotation) = annotation {
-            metadata.insert("annotations".into(), json!({ labels.term_key.clone(): annotation }));
+        if let Some((key, text)) = annotation {
+            metadata.insert("annotations".into(), json!({ key: text }));
         }
         LabelPlan::Patch(json!({ "metadata": metadata }))
     }
@@ -257,6 +277,8 @@ mod tests {
             term_key: "term".into(),
             lock_key: "lock".into(),
             lock: "1f".into(),
+            store_key: "store".into(),
+            addresses: Some("a1,b2".into()),
         }
     }
 
@@ -363,6 +385,14 @@ mod tests {
         for annotation in ["0/8", "0/10"] {
             let other = PodMetadata { lock: Some("2e".into()), ..pod(Some("leader"), Some(annotation)) };
             assert_eq!(other.plan_removal(term(0, 9), &labels(), false), labelled(None));
+        }
+    }
+
+    #[test]
+    fn a_pod_has_another_store_only_if_it_shows_addresses_and_shares_none() {
+        for (shown, is_other) in [(None, false), (Some("b2,c3"), false), (Some("c3"), true), (Some("a,1"), true)] {
+            let pod = PodMetadata { addresses: shown.map(Into::into), ..pod(None, None) };
+            assert_eq!(pod.has_other_addresses(&labels()), is_other, "{shown:?}");
         }
     }
 

@@ -40,6 +40,7 @@ pub use self::check::check_label;
 pub use self::config::{LabelConfig, LabelOffReason, Labels, OwnPod, PodLabelConfig};
 use crate::election::{LabelUpdate, Participation, View};
 use crate::ids::{Epoch, Identity};
+use crate::stores::contract::Store;
 pub(crate) use events::NOTE_BYTES_MAX;
 use events::{EventRecorder, PendingEvent};
 use labeller::Labeller;
@@ -79,6 +80,8 @@ pub struct CandidateInfo {
     pub epoch: Epoch,
     /// Whether this is `bellwether exec`.
     pub runs_command: bool,
+    /// The store of its lock.
+    pub store: Arc<dyn Store>,
     /// Receives the candidate's published views.
     pub views: watch::Receiver<Arc<View>>,
 }
@@ -155,7 +158,7 @@ impl LabelTasks {
         let (to_driver, reports) = ReportSender::new();
         let (event_recorder, events) = EventRecorder::new(me.identity.clone());
         let (to_cost_keeper, labelled) = watch::channel(None);
-        let (to_lock_check, other_leaders) = mpsc::channel(1);
+        let (to_lock_check, second_leaders) = mpsc::channel(1);
         let pods = || Pods::new(config.clone(), to_driver.clone());
         let mut tasks = JoinSet::new();
         let (warnings, forwarder) = event_recorder.forwarder(pods(), labelled.clone());
@@ -164,10 +167,10 @@ impl LabelTasks {
             Labeller::new(pods(), to_driver.clone(), event_recorder, to_cost_keeper, to_lock_check),
             updates,
         ));
-        tasks.spawn(cost_keeper::run(pods(), labelled.clone()));
+        tasks.spawn(cost_keeper::run(pods(), labelled));
         tasks.spawn(events::post(pods(), events));
         if me.part == Participation::Candidate {
-            tasks.spawn(lock_check::run(me, pods(), to_driver.clone(), labelled, other_leaders));
+            tasks.spawn(lock_check::run(me, pods(), to_driver.clone(), second_leaders));
         }
         Self { wanted, warnings, reports, tasks }
     }

@@ -20,7 +20,7 @@ const UNLABELLED_PODS_MAX: usize = 256;
 
 pub(super) struct OtherPods {
     reports: ReportSender,
-    /// Sends `lock_check.rs` the pods whose leader's label may come from another lock or store.
+    /// Sends `lock_check.rs` the pods that seem to lead beside this one, with another lock or store.
     to_lock_check: mpsc::Sender<PodMetadata>,
     /// The template revision of this sidecar's pod. Set only while this candidate leads.
     revision: Option<TemplateRevision>,
@@ -179,7 +179,10 @@ impl OtherPods {
         let is_predecessor = self.predecessor.as_ref().is_some_and(|it| it.as_str() == pod.name);
         let may_use_other_store =
             had_label && !is_predecessor && pod.revision.is_some() && pod.revision != self.revision;
-        if may_use_other_store || (had_label && pod.has_other_lock(pods.labels())) {
+        // With this candidate's store, no other pod could have a higher term, or would want its label back.
+        let is_second_leader = pod.seen_term > Some(term) || self.unlabelled.contains(&pod.name);
+        let has_other_store = may_use_other_store && (is_second_leader || pod.has_other_addresses(pods.labels()));
+        if has_other_store || (had_label && pod.has_other_lock(pods.labels())) {
             // If the channel is full, a check for another lock is already due.
             self.to_lock_check.try_send(pod.clone()).ok();
         }

@@ -76,10 +76,6 @@ impl PodSearch {
     pub(super) fn outside_election(labels: &Labels, selector: &str) -> Self {
         Self::new(&format!("{}!={},{selector}", labels.election_key, labels.election))
     }
-
-    pub(super) fn is_at_end_of_page(&self) -> bool {
-        self.page.is_empty()
-    }
 }
 
 /// How often a patch is tried. After a conflict the pod is read again and a new patch is made. Three conflicts in a row
@@ -158,11 +154,19 @@ impl Pods {
         own.ok_or_else(|| self.access.no_such_pod(ApiOperation::LockCheck))
     }
 
-    /// The election's pods that carry the leader's label, for the check of the locks.
-    pub(super) async fn leaders(&mut self) -> Result<Vec<PodMetadata>, ApiFault> {
-        let mut search = PodSearch::in_election(self.labels(), &self.labels().of_leader());
-        let first = self.next(&mut search).await?;
-        Ok(first.into_iter().chain(search.page).collect())
+    /// The first page of the pods with these labels, and their leaders. That is enough to compare revisions, because the
+    /// pods that show a lock wait for each other, and so nearly always agree.
+    pub(super) async fn sample(&mut self, selector: &str) -> Result<Vec<PodMetadata>, ApiFault> {
+        let mut found = Vec::new();
+        for selector in [selector, &format!("{selector},{}", self.labels().of_leader())] {
+            let mut search = PodSearch::new(selector);
+            found.extend(self.next(&mut search).await?);
+            found.extend(search.page);
+            if search.next_page.is_none() {
+                break;
+            }
+        }
+        Ok(found)
     }
 
     /// The next pod of a search.
@@ -184,20 +188,24 @@ impl Pods {
     pub(super) async fn summary(&mut self, pod: &PodMetadata) -> Result<Option<PodSummary>, ApiFault> {
         // A Role may allow only the list.
         let found = self.list_whole(&ListParams::default().fields(&format!("metadata.name={}", pod.name))).await?;
-        Ok(found.iter().find(|it| it.metadata.uid.as_ref() == Some(&pod.uid)).map(PodSummary::read))
+        Ok(found.iter().find(|it| it.metadata.uid.as_ref() == Some(&pod.uid)).map(|it| self.summarise(it)))
     }
 
-    /// Whether a search would find a ready pod that `counts`. This reads whole pods.
-    pub(super) async fn any_is_ready(
+    fn summarise(&self, pod: &PodObject) -> PodSummary {
+        PodSummary::read(pod, self.config.pod.container.as_deref())
+    }
+
+    /// Whether a search would find a pod that `counts`. This reads whole pods.
+    pub(super) async fn any(
         &mut self,
         search: PodSearch,
-        counts: impl Fn(&PodMetadata) -> bool,
+        counts: impl Fn(&PodMetadata, &PodSummary) -> bool,
     ) -> Result<bool, ApiFault> {
         let mut next_page = search.next_page.map(|params| params.limit(WHOLE_PODS_PAGE_SIZE));
         while let Some(params) = next_page {
             let page = self.list_whole(&params).await?;
-            let mut ready = page.iter().filter(|pod| PodSummary::read(pod).is_ready());
-            if ready.any(|pod| PodMetadata::read(&pod.metadata, self.labels()).is_some_and(|it| counts(&it))) {
+            let mut pods = page.iter().filter_map(|it| Some((PodMetadata::read(&it.metadata, self.labels())?, it)));
+            if pods.any(|(metadata, pod)| counts(&metadata, &self.summarise(pod))) {
                 return Ok(true);
             }
             next_page = params_of_next_page(params, &page.metadata);

@@ -22,13 +22,6 @@ pub enum KubernetesReport {
     LabelSet(OpId),
     /// The search for pods with another lock has a new result.
     LockChecked(LockCheck),
-    /// This candidate leads, but the pods that it has waited for had a term that its own does not exceed.
-    TermFell {
-        /// Their highest term.
-        seen: Term,
-        /// The term this candidate leads.
-        mine: Term,
-    },
     /// This candidate leads, but the API server keeps refusing its pod the leader's label.
     LeaderUnlabelled(ApiFault),
     /// Whether the pod's condition `Ready` is true. `None`: that is not known any more.
@@ -74,23 +67,12 @@ impl KubernetesReport {
     /// The note, if this deserves a Warning event.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
-        if let Self::LeaderUnlabelled(fault) = self {
-            return Some(format!(
-                "this pod leads but cannot get the leader's label, so a Service that selects the label has no endpoint: {}. \
-                 Apply the Role and the admission policies that belong to this pod's settings; kubectl rollout undo does \
-                 not restore them",
-                fault.message
-            ));
-        }
-        let Self::TermFell { seen, mine } = self else { return None };
+        let Self::LeaderUnlabelled(fault) = self else { return None };
         Some(format!(
-            "the earlier pods had reached the term {}/{}, which this leader's {}/{} does not exceed, so a resource that \
-             compares fencing tokens may refuse it; give all pods --epoch {} (election.epoch in the charts)",
-            seen.epoch,
-            seen.token,
-            mine.epoch,
-            mine.token,
-            seen.epoch.0.saturating_add(1),
+            "this pod leads but cannot get the leader's label, so a Service that selects the label has no endpoint: {}. \
+             Apply the Role and the admission policies that belong to this pod's settings; kubectl rollout undo does not \
+             restore them",
+            fault.message
         ))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The labeller's watch cannot do this: it has only the metadata, and does not run when the pod is not labelled.
 
-use k8s_openapi::api::core::v1::{ContainerStateRunning, Pod as ApiPod, Probe};
+use k8s_openapi::api::core::v1::{ContainerStateRunning, Pod as ApiPod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{ApiResource, ListParams, Object};
 use kube::{Api, Client};
@@ -16,7 +16,7 @@ use super::backoff::ApiBackoff;
 use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
 use super::report::{KubernetesReport, PodLife};
 use crate::election::PodCondition;
-use crate::stores::kubernetes::{ApiFault, ApiOperation, Clients, wall_time_of, with_timeout};
+use crate::stores::kubernetes::{ApiFault, ApiOperation, Clients, with_timeout};
 use crate::time::WallTime;
 
 /// The kind of all calls in this file, for logs and metrics.
@@ -110,7 +110,6 @@ pub(super) struct ContainerSpec {
     pub(super) name: String,
     pub(super) command: Option<Vec<String>>,
     pub(super) args: Option<Vec<String>>,
-    pub(super) readiness_probe: Option<Probe>,
     restart_policy: Option<String>,
 }
 
@@ -143,9 +142,8 @@ pub(super) struct ContainerStatus {
 }
 
 impl ContainerStatus {
-    /// `None` unless it runs.
-    pub(super) fn started_at(&self) -> Option<WallTime> {
-        wall_time_of(self.state.running.as_ref()?.started_at.as_ref()?)
+    pub(super) const fn runs(&self) -> bool {
+        self.state.running.is_some()
     }
 }
 

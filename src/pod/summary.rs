@@ -1,8 +1,7 @@
 //! What a rollout must know about another pod, beyond its metadata. No IO.
 
-use super::status::{ContainerSpec, ContainerStatus, PodObject, read_condition};
+use super::status::{ContainerSpec, PodObject, read_condition};
 use crate::election::PodCondition;
-use crate::time::WallTime;
 
 /// The name that the charts and the manifests give the sidecar.
 const SIDECAR_NAME: &str = "bellwether";
@@ -10,10 +9,8 @@ const SIDECAR_NAME: &str = "bellwether";
 pub(super) struct PodSummary {
     condition: PodCondition,
     is_deleted: bool,
-    /// When Bellwether's container has started, if it runs.
-    sidecar_started: Option<WallTime>,
-    /// Bellwether's container has the rollout gate, and is not ready.
-    is_held: bool,
+    /// Bellwether's container runs, or any container if none is known to be that one.
+    sidecar_runs: bool,
     /// None of the other containers reports that it is not ready.
     pub(super) is_application_ready: bool,
     /// The containers whose command is `bellwether exec`.
@@ -22,24 +19,23 @@ pub(super) struct PodSummary {
 }
 
 impl PodSummary {
-    pub(super) fn read(pod: &PodObject) -> Self {
+    /// `own_name` is that of this sidecar's container, which other revisions usually have too.
+    pub(super) fn read(pod: &PodObject, own_name: Option<&str>) -> Self {
         let names = |wrapped: bool| {
             let containers = pod.spec.containers.iter();
             containers.filter(|it| is_wrapped(it) == wrapped).map(|it| it.name.clone()).collect()
         };
         // With `exec`, an init container of the sidecar's name only copies the program.
         let mut containers = pod.spec.containers.iter().chain(pod.spec.init_containers.iter().flatten());
-        let sidecar = containers.find(|it| is_wrapped(it) || has_gate(it) || it.name == SIDECAR_NAME);
+        let sidecar = containers.find(|it| is_wrapped(it) || it.name == SIDECAR_NAME || Some(&*it.name) == own_name);
         let is_sidecar = |name: &str| sidecar.is_some_and(|it| it.name == name);
         let status = pod.status.clone().unwrap_or_default();
         let of_containers = || status.container_statuses.iter().flatten();
-        let own =
-            of_containers().chain(status.init_container_statuses.iter().flatten()).find(|it| is_sidecar(&it.name));
+        let mut statuses = of_containers().chain(status.init_container_statuses.iter().flatten());
         Self {
             condition: read_condition(status.conditions.as_deref().unwrap_or_default()),
             is_deleted: pod.metadata.deletion_timestamp.is_some(),
-            sidecar_started: own.and_then(ContainerStatus::started_at),
-            is_held: sidecar.is_some_and(has_gate) && own.is_some_and(|it| !it.ready),
+            sidecar_runs: statuses.any(|it| it.runs() && (sidecar.is_none() || is_sidecar(&it.name))),
             is_application_ready: of_containers().all(|it| it.ready || is_sidecar(&it.name)),
             wrapped: names(true),
             unwrapped: names(false),
@@ -51,19 +47,9 @@ impl PodSummary {
         self.condition == PodCondition::Ready && !self.is_deleted
     }
 
-    /// Whether its kubelet has stopped reporting, so that its labels may be outdated.
-    pub(super) fn is_lost(&self) -> bool {
-        self.condition == PodCondition::KubeletSilent
-    }
-
     /// Whether its sidecar runs. That can lead in an unready pod, whatever the other containers do.
     pub(super) fn runs(&self) -> bool {
-        self.condition == PodCondition::Ready || (self.sidecar_started.is_some() && !self.is_lost())
-    }
-
-    /// Since when its sidecar has run, if the rollout gate keeps it unready.
-    pub(super) fn held_since(&self) -> Option<WallTime> {
-        self.sidecar_started.filter(|_| self.is_held)
+        self.condition == PodCondition::Ready || (self.sidecar_runs && self.condition != PodCondition::KubeletSilent)
     }
 
     /// Whether `other` lacks the `bellwether exec` of this pod. `None` if this pod's is hidden in its image or a script.
@@ -71,11 +57,6 @@ impl PodSummary {
         let is_moved = || self.wrapped.iter().any(|name| other.unwrapped.contains(name));
         (!self.wrapped.is_empty()).then(|| other.wrapped.is_empty() || is_moved())
     }
-}
-
-fn has_gate(container: &ContainerSpec) -> bool {
-    let request = container.readiness_probe.as_ref().and_then(|probe| probe.http_get.as_ref());
-    request.and_then(|it| it.path.as_ref()).is_some_and(|path| path.contains("gate=rollout"))
 }
 
 fn is_wrapped(container: &ContainerSpec) -> bool {
@@ -91,7 +72,7 @@ mod tests {
 
     fn summary(containers: &Value, status: &Value) -> PodSummary {
         let pod = json!({"metadata": {}, "spec": {"containers": containers}, "status": status});
-        PodSummary::read(&serde_json::from_value(pod).expect("the pod is valid"))
+        PodSummary::read(&serde_json::from_value(pod).expect("the pod is valid"), None)
     }
 
     #[test]

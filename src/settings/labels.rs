@@ -1,6 +1,6 @@
 //! The label of the pod: its key, its values, and the API server that stores it.
 
-use super::lock_label::{ELECTION_KEY, lock_label_key, lock_label_value};
+use super::lock_label::{ELECTION_KEY, key_of, lock_label_value, store_annotation_value};
 use super::own_pod::{PodFlags, PodNames, PodSettings};
 use crate::input::{FaultPhrase, Faults, Flag, Takes, check_election, check_label_key, flags, redacted_path};
 use crate::pod::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
@@ -137,9 +137,15 @@ fn parse_labels(flags: &LabelFlags, lock: Option<&StoreDescription>, faults: &mu
         faults.refuse(&[&flags.label_follower, &flags.label_leader], &format!("{leader:?} {why}"));
         return None;
     }
-    let lock_key = lock_label_key(election_key.as_ref()?);
+    let [lock_key, store_key] = ["lock", "store"].map(|name| election_key.as_ref().map(|key| key_of(name, key)));
+    let (lock_key, store_key) = (lock_key?, store_key?);
     if role_key.as_ref() == Some(&lock_key) {
         faults.refuse(&[&flags.label_key], &format!("{lock_key:?} is the label that shows the lock; choose another"));
+        return None;
+    }
+    if term_key.as_ref() == Some(&store_key) {
+        let why = format!("{store_key:?} is the annotation that shows the store; choose another");
+        faults.refuse(&[&flags.term_annotation_key], &why);
         return None;
     }
     preset?;
@@ -153,6 +159,8 @@ fn parse_labels(flags: &LabelFlags, lock: Option<&StoreDescription>, faults: &mu
         term_key: term_key?,
         lock_key,
         lock: lock_label_value(lock),
+        store_key,
+        addresses: store_annotation_value(lock),
     })
 }
 

@@ -1,5 +1,5 @@
-//! The label with which a pod shows which lock its sidecar uses. Sidecars of all versions compare its value, so the
-//! value of a lock must never change.
+//! The label and the annotation with which a pod shows its lock and its store. Sidecars of all versions compare their
+//! values, so the value of a lock or of an address must never change.
 
 use ring::digest::{SHA256, digest};
 
@@ -7,24 +7,31 @@ use crate::stores::contract::StoreDescription;
 
 pub(super) const ELECTION_KEY: &str = "bellwether.dev/election";
 
-const LOCK_KEY: &str = "bellwether.dev/lock";
-const KEY_SUFFIX: &str = ".lock";
 /// Kubernetes' limit for the part of a key after its slash.
 const KEY_NAME_CHARS_MAX: usize = 63;
 
-/// The key follows the election's key, so that two elections in one pod have a label each.
-pub(super) fn lock_label_key(election_key: &str) -> String {
+/// The key of the `lock` or the `store`. It follows the election's key, so that two elections in one pod have one each.
+pub(super) fn key_of(name: &str, election_key: &str) -> String {
     if election_key == ELECTION_KEY {
-        return LOCK_KEY.to_owned();
+        return format!("bellwether.dev/{name}");
     }
-    let name_begins = election_key.find('/').map_or(0, |slash| slash + 1);
-    let kept = election_key.chars().take(name_begins + KEY_NAME_CHARS_MAX - KEY_SUFFIX.len());
-    kept.chain(KEY_SUFFIX.chars()).collect()
+    let (suffix, name_begins) = (format!(".{name}"), election_key.find('/').map_or(0, |slash| slash + 1));
+    election_key.chars().take(name_begins + KEY_NAME_CHARS_MAX - suffix.len()).chain(suffix.chars()).collect()
 }
 
 /// A hash of the kind of lock and its full name. Endpoints stay out of it, because several can lead to one store.
 pub(super) fn lock_label_value(lock: &StoreDescription) -> String {
-    let hash = digest(&SHA256, lock.identifying_parts().join("\n").as_bytes());
+    short_hash(&lock.identifying_parts().join("\n"))
+}
+
+/// A hash of each address of the store, separated by commas. `None` if it has no address.
+pub(super) fn store_annotation_value(lock: &StoreDescription) -> Option<String> {
+    let hashes: Vec<_> = lock.addresses().iter().map(|address| short_hash(address)).collect();
+    (!hashes.is_empty()).then(|| hashes.join(","))
+}
+
+fn short_hash(text: &str) -> String {
+    let hash = digest(&SHA256, text.as_bytes());
     let first = hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
     format!("{:016x}", u64::from_be_bytes(*first))
 }
@@ -72,9 +79,25 @@ mod tests {
     }
 
     #[test]
+    fn the_store_shows_as_a_hash_of_each_address_without_its_scheme_or_user() {
+        let addresses = |flags: &str| match parse_in(&in_a_pod(), flags).map(|config| config.pod_label) {
+            Ok(PodLabelConfig::On(config)) => config.labels.addresses,
+            other => panic!("{other:?}"),
+        };
+        // printf 'a:2379' | sha256sum, and the same for b:2379 and 'db:5432/shop?schema=a'
+        assert_eq!(
+            addresses("--etcd-endpoints http://A:2379,http://b:2379/").as_deref(),
+            Some("8147c38ef6df8459,919c1881be8922a3")
+        );
+        let postgres = "--lock postgres --postgres-url postgresql://app@DB/shop?schema=a";
+        assert_eq!(addresses(postgres).as_deref(), Some("6d140bcde1c921df"));
+        assert_eq!(addresses("--lock lease"), None);
+    }
+
+    #[test]
     fn the_key_follows_the_key_of_the_election_within_the_limit() {
-        assert_eq!(lock_label_key(ELECTION_KEY), "bellwether.dev/lock");
-        assert_eq!(lock_label_key("shop.example/queue"), "shop.example/queue.lock");
-        assert_eq!(lock_label_key(&format!("a.b/{}", "x".repeat(63))), format!("a.b/{}.lock", "x".repeat(58)));
+        assert_eq!(key_of("lock", ELECTION_KEY), "bellwether.dev/lock");
+        assert_eq!(key_of("lock", "shop.example/queue"), "shop.example/queue.lock");
+        assert_eq!(key_of("lock", &format!("a.b/{}", "x".repeat(63))), format!("a.b/{}.lock", "x".repeat(58)));
     }
 }

@@ -215,8 +215,8 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
 }
 
 fn candidate_info(config: &Config, election: &Election) -> CandidateInfo {
-    let ElectionConfig { identity, part, epoch, .. } = config.election.clone();
-    CandidateInfo { identity, part, epoch, runs_command: config.runs_a_command(), views: election.views() }
+    let ElectionConfig { identity, part, epoch, store, .. } = config.election.clone();
+    CandidateInfo { identity, part, epoch, runs_command: config.runs_a_command(), store, views: election.views() }
 }
 
 fn settings(config: &Config) -> Result<Settings, SidecarError> {

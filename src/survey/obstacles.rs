@@ -176,16 +176,12 @@ impl Obstacles {
 
 /// Which pod this replica waits for, and why.
 fn wait_for_pods(view: &View) -> Option<String> {
-    const FOR_FORMER_LEADER: &str = "an older pod that has led is still terminating, and this sidecar's lock does not show \
-                                     whether both use the same store; this sidecar waits until that pod has gone";
     match (&view.ability, &view.second_lock) {
         (Ability::Waits(_), Some(why @ NotLeading::OtherLock(_))) => Some(format!(
             "{}. Until then it grants no job, named lock or shard, so an application that needs a named lock to start stalls \
              the rollout: scale the workload to 0 and up again",
             why.sentence()
         )),
-        // Every other part of the check of the pods ends sooner.
-        (Ability::Waits(_), Some(NotLeading::Starting)) if is_connected(view) => Some(FOR_FORMER_LEADER.to_owned()),
         _ => None,
     }
 }

@@ -216,7 +216,8 @@ async fn every_key_and_value_can_be_chosen_and_followers_can_go_without_a_label(
     let labels = [pairs([of, ("shop.example/role", "boss")]), pairs([of])];
     let [leader, follower] = become_labelled(&mut fixture, "shop", &[&keys[..], &more[..]].concat(), labels)?;
     let keys: Vec<_> = leader.annotations.keys().collect();
-    ensure!(keys == ["shop.example/term"] && follower.annotations.is_empty(), "{leader:?} {follower:?}");
+    ensure!(keys == ["shop.example/of.store", "shop.example/term"], "{leader:?}");
+    ensure!(follower.annotations.keys().eq(["shop.example/of.store"]), "{follower:?}");
     fixture.stop("shop-0")?;
     let labels = pairs([of, ("shop.example/role", "boss")]);
     fixture.wait_for_pod("shop-1", PATIENCE, |pod| has_labels(pod, &labels))?;

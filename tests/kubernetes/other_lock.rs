@@ -8,7 +8,7 @@ use support::kubernetes::Content;
 use support::wait_for;
 
 use crate::application::wait_for_reason;
-use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, TERM, pod_options};
+use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, pod_options};
 
 const OTHER_LOCK: [&str; 2] = ["--lock-key", "/other"];
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -29,8 +29,6 @@ fn lead(fixture: &mut PodFixture, pod: &str, arguments: &[&str]) -> Result<()> {
 #[tokio::test]
 async fn a_pod_with_another_lock_leads_only_when_the_older_pod_is_beyond_its_deadline() -> Result<()> {
     let mut fixture = two_pods().await?;
-    let high_term = json!({"metadata": {"annotations": {TERM: "0/900"}}});
-    fixture.admin().merge_patch_pod(&fixture.namespace, "web-0", &high_term)?;
     fixture.start("web-0", |options| options)?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
     fixture.start("web-1", |options| options.with(&OTHER_LOCK))?;
@@ -41,7 +39,6 @@ async fn a_pod_with_another_lock_leads_only_when_the_older_pod_is_beyond_its_dea
     // No kubelet removes the pod, as on a lost node.
     fixture.admin().delete_pod_within(&fixture.namespace, "web-0", 1)?;
     fixture.wait_for("web-1", |status, _| status == 200)?;
-    fixture.sidecar("web-1")?.wait_for_log("give all pods --epoch 1")?;
     let audit = fixture.audit();
     ensure!(audit.overlaps.is_empty(), "{audit}");
     Ok(())
@@ -53,10 +50,12 @@ async fn a_leader_that_outlives_its_deadline_stands_down_before_the_others_stop_
     lead(&mut fixture, "web-0", &[])?;
     fixture.start("web-1", |options| options.with(&OTHER_LOCK))?;
     wait_for_reason(&mut fixture, "web-1", "other_lock", "the pod web-0")?;
-    // With its label, web-1 could make web-0 look again. Without it, only the deadline can.
-    fixture.stop("web-1")?;
+    ["web-0", "web-1"].into_iter().try_for_each(|pod| fixture.poll(pod, POLL_INTERVAL))?;
     fixture.admin().delete_pod_within(&fixture.namespace, "web-0", 1)?;
-    wait_for_reason(&mut fixture, "web-0", "other_lock", "the pod web-1")
+    fixture.wait_for("web-1", |status, _| status == 200)?;
+    let audit = fixture.audit();
+    ensure!(!audit.has_overlap_in_time(), "{audit}");
+    Ok(())
 }
 
 #[cfg(feature = "sabotage")]

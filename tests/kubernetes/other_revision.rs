@@ -3,19 +3,24 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use serde_json::json;
 use support::SidecarOptions;
 use support::etcd::{EtcdOptions, EtcdServer};
-use support::kubernetes::{Content, PodOptions};
+use support::kubernetes::PodOptions;
 
 use crate::application::wait_for_reason;
-use crate::fixture::{ACCOUNT, ELECTION, PodFixture, ROLE, TERM, pod_options};
-use crate::rollout_gate::{GATE, HASH, passes, renamed, set_owner, with_old_leader};
+use crate::fixture::{ACCOUNT, ELECTION, PodFixture, TERM, pod_options};
+use crate::rollout_gate::{HASH, passes, renamed, set_owner, with_old_leader};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 fn in_store(etcd: &EtcdServer) -> impl FnOnce(SidecarOptions) -> SidecarOptions {
     move |options| SidecarOptions { etcd_endpoints: vec![etcd.endpoint()], ..options }
+}
+
+/// Each pod of the fixture has an address of its own for etcd. This gives a pod that of `pod`.
+fn beside(fixture: &PodFixture, pod: &str) -> Result<impl FnOnce(SidecarOptions) -> SidecarOptions + use<>> {
+    let etcd_endpoints = fixture.options_for_etcd(pod)?.etcd_endpoints;
+    Ok(move |options| SidecarOptions { etcd_endpoints, ..options })
 }
 
 fn leads(fixture: &PodFixture, pod: &str) -> Result<()> {
@@ -40,7 +45,7 @@ async fn with_another_store_a_new_pod_is_ready_but_leads_only_when_all_old_pods_
     let other = EtcdServer::start_with(EtcdOptions::fast()).await?;
     add_old_standby(&mut fixture, "0/900")?;
     fixture.create(&pod_options("new").labelled(HASH, "2"))?;
-    fixture.start("new", in_store(&other))?;
+    fixture.start("new", |options| in_store(&other)(options).with(&["--epoch=1"]))?;
     ["old", "old-standby", "new"].into_iter().try_for_each(|pod| fixture.poll(pod, POLL_INTERVAL))?;
     wait_for_reason(&mut fixture, "new", "other_lock", "another store")?;
     passes(&mut fixture, "new")?;
@@ -50,10 +55,20 @@ async fn with_another_store_a_new_pod_is_ready_but_leads_only_when_all_old_pods_
     wait_for_reason(&mut fixture, "new", "other_lock", "the pod old-standby")?;
     fixture.admin().delete_pod(&fixture.namespace, "old-standby")?;
     leads(&fixture, "new")?;
-    fixture.sidecar("new")?.wait_for_log("give all pods --epoch 1")?;
     let audit = fixture.audit();
     ensure!(!audit.has_overlap_in_time(), "{audit}");
     Ok(())
+}
+
+#[tokio::test]
+async fn a_new_pod_leads_once_a_draining_leader_has_released_the_lock() -> Result<()> {
+    let mut fixture = with_old_leader(HASH).await?;
+    fixture.admin().delete_pod_within(&fixture.namespace, "old", 600)?;
+    fixture.stop("old")?;
+    fixture.create(&pod_options("new").labelled(HASH, "2"))?;
+    let same_store = beside(&fixture, "old")?;
+    fixture.start("new", same_store)?;
+    leads(&fixture, "new")
 }
 
 #[tokio::test]
@@ -96,7 +111,17 @@ async fn exec_waits_for_an_old_pod_that_has_no_sidecar_and_run_does_not() -> Res
 }
 
 mod slow {
+    use std::thread;
+
+    use support::check::Checked;
+
     use super::*;
+    use crate::fixture::{LOCK, LONG_LEASE, SHORT_VALIDITY, STORE};
+    use crate::gate::{Gate, GateAction};
+    use crate::rollout_gate::is_held;
+
+    /// A pod that waits looks at the others every two seconds.
+    const SEVERAL_LOOKS: Duration = Duration::from_secs(5);
 
     #[cfg(feature = "sabotage")]
     #[tokio::test]
@@ -109,113 +134,135 @@ mod slow {
     }
 
     #[tokio::test]
-    async fn a_pod_that_starts_between_two_old_leaders_waits_for_the_second() -> Result<()> {
+    async fn a_store_with_lower_tokens_stops_the_rollout_until_the_epoch_is_raised() -> Result<()> {
         let mut fixture = with_old_leader(HASH).await?;
         let other = EtcdServer::start_with(EtcdOptions::fast()).await?;
-        add_old_standby(&mut fixture, "0/1")?;
-        fixture.sidecar("old-standby")?.signal(nix::sys::signal::Signal::SIGSTOP)?;
-        fixture.stop("old")?;
+        add_old_standby(&mut fixture, "0/900")?;
         fixture.create(&pod_options("new").labelled(HASH, "2"))?;
         fixture.start("new", in_store(&other))?;
-        fixture.sidecar("new")?.wait_for_log("waiting for the older pods' leader")?;
-        fixture.sidecar("old-standby")?.signal(nix::sys::signal::Signal::SIGCONT)?;
-        wait_for_reason(&mut fixture, "new", "other_lock", "another store")?;
+        let warning = is_held(&mut fixture, "new")?;
+        ensure!(warning.contains("0/900") && warning.contains("--epoch 1"), "{warning}");
+
+        ["old-standby", "old"].into_iter().try_for_each(|pod| remove(&mut fixture, pod))?;
+        fixture.create(&pod_options("raised").labelled(HASH, "3"))?;
+        // This one has seen no old pod, so only the wait of the first keeps the lock free for it.
+        thread::sleep(SEVERAL_LOOKS);
+        fixture.start("raised", |options| in_store(&other)(options).with(&["--epoch=1"]))?;
+        leads(&fixture, "raised")?;
         ensure!(fixture.times_logged("new", "leading:")? == 0);
         Ok(())
     }
 
     #[tokio::test]
-    async fn a_pod_that_has_missed_the_old_leader_stands_down_and_leaves_it_its_label() -> Result<()> {
-        let mut fixture = PodFixture::shared(&[]).await?;
-        let other = EtcdServer::start_with(EtcdOptions::fast()).await?;
-        // The terms of this store are higher, and would forbid the old leader its label.
-        for _ in 0..20 {
-            other.put("/other", "value", 0).await?;
-        }
-        fixture.create(&pod_options("a-old").labelled(HASH, "1"))?;
-        fixture.admin().write_conditions(&fixture.namespace, "a-old", true, true)?;
-        fixture.create(&pod_options("new").labelled(HASH, "2"))?;
-        fixture.start("new", in_store(&other))?;
-        fixture.wait_for_role("new", Some("leader"))?;
-        fixture.start("a-old", |options| options)?;
-        wait_for_reason(&mut fixture, "new", "other_lock", "another store")?;
-        fixture.wait_for_role("a-old", Some("leader"))?;
-        leads(&fixture, "a-old")
-    }
-
-    #[tokio::test]
-    async fn a_dead_leader_of_an_old_revision_delays_nobody() -> Result<()> {
-        let mut fixture = PodFixture::shared(&[]).await?;
-        let dead = |name: &str| pod_options(name).labelled(HASH, "1").labelled(ROLE, "leader").annotated(TERM, "0/1");
-        ["crashed", "lost"].into_iter().try_for_each(|pod| fixture.create(&dead(pod)))?;
-        let state = json!({"waiting": {"reason": "CrashLoopBackOff"}});
-        fixture.admin().write_container_state(&fixture.namespace, "crashed", &state, 3)?;
-        fixture.admin().write_conditions(&fixture.namespace, "lost", true, false)?;
-        fixture.create(&pod_options("unready").labelled(HASH, "1").labelled(ROLE, "follower"))?;
+    async fn another_address_of_the_same_store_needs_no_higher_epoch() -> Result<()> {
+        let mut fixture = with_old_leader(HASH).await?;
         fixture.create(&pod_options("new").labelled(HASH, "2"))?;
         fixture.start("new", |options| options)?;
-        leads(&fixture, "new")?;
-        ensure!(fixture.times_logged("new", "older pods")? == 0);
-        Ok(())
-    }
-
-    async fn beside_a_draining_leader() -> Result<PodFixture> {
-        let mut fixture = PodFixture::shared(&[]).await?;
-        fixture.create(&pod_options("draining").labelled(HASH, "1").annotated(TERM, "0/1"))?;
-        fixture.admin().write_conditions(&fixture.namespace, "draining", true, true)?;
-        fixture.admin().delete_pod_within(&fixture.namespace, "draining", 600)?;
-        fixture.create(&pod_options("new").labelled(HASH, "2"))?;
-        fixture.start("new", |options| options)?;
-        fixture.sidecar("new")?.wait_for_log("waiting for the older pods' leader")?;
-        Ok(fixture)
-    }
-
-    #[tokio::test]
-    async fn a_pod_waits_for_an_old_leader_that_drains_but_not_for_a_silent_api_server() -> Result<()> {
-        let fixture = beside_a_draining_leader().await?;
-        ensure!(fixture.times_logged("new", "leading:")? == 0);
-        fixture.proxy("new")?.cut_and_refuse();
+        passes(&mut fixture, "new")?;
+        remove(&mut fixture, "old")?;
         leads(&fixture, "new")
     }
 
     #[tokio::test]
-    async fn a_pod_that_has_missed_the_last_old_term_joins_a_leader_of_its_own_revision() -> Result<()> {
-        let mut fixture = PodFixture::shared(&[]).await?;
-        fixture.create(&pod_options("old").labelled(HASH, "1").labelled(ROLE, "leader").annotated(TERM, "0/1"))?;
-        fixture.admin().write_conditions(&fixture.namespace, "old", true, true)?;
-        ["new", "successor"].into_iter().try_for_each(|pod| fixture.create(&pod_options(pod).labelled(HASH, "2")))?;
+    async fn a_pod_that_starts_between_two_old_leaders_waits_for_the_old_standby() -> Result<()> {
+        let mut fixture = with_old_leader(HASH).await?;
+        let other = EtcdServer::start_with(EtcdOptions::fast()).await?;
+        add_old_standby(&mut fixture, "0/1")?;
+        fixture.sidecar("old-standby")?.signal(nix::sys::signal::Signal::SIGSTOP)?;
+        remove(&mut fixture, "old")?;
+        fixture.create(&pod_options("new").labelled(HASH, "2"))?;
+        fixture.start("new", in_store(&other))?;
+        wait_for_reason(&mut fixture, "new", "other_lock", "the pod old-standby seems to use another store")
+    }
+
+    /// Both pods have one address in common, as if its name had moved from one store to the other.
+    #[tokio::test]
+    async fn of_two_leaders_with_one_address_the_younger_stands_down_whichever_has_the_higher_term() -> Result<()> {
+        for ahead in ["a-old", "new"] {
+            let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
+            let other = EtcdServer::start_with(EtcdOptions::fast()).await?;
+            for _ in 0..20 {
+                if ahead == "new" { &other } else { &fixture.etcd }.put("/other", "value", 0).await?;
+            }
+            let with_common_address = |mut options: SidecarOptions| {
+                options.etcd_endpoints.push("http://127.0.0.1:1".to_owned());
+                options
+            };
+            fixture.create(&pod_options("a-old").labelled(HASH, "1"))?;
+            fixture.start("a-old", with_common_address)?;
+            fixture.wait_for_role("a-old", Some("leader"))?;
+            let term = fixture.wait_for("a-old", |status, _| status == 200)?["term"].clone();
+            fixture.create(&pod_options("new").labelled(HASH, "2"))?;
+            fixture.start("new", |options| with_common_address(in_store(&other)(options)))?;
+            wait_for_reason(&mut fixture, "new", "other_lock", "the pod a-old")?;
+            fixture.wait_for_role("a-old", Some("leader"))?;
+            ensure!(fixture.wait_for("a-old", |status, _| status == 200)?["term"] == term, "{ahead}");
+        }
+        Ok(())
+    }
+
+    /// Their sidecars are of a version that shows only the lock.
+    #[tokio::test]
+    async fn old_pods_that_show_no_address_delay_nobody() -> Result<()> {
+        let mut fixture = with_old_leader(HASH).await?;
+        fixture.sidecar("old")?.kill9()?;
+        fixture.annotate("old", STORE, None)?;
+        fixture.expire_lease().await?;
+        fixture.create(&pod_options("new").labelled(HASH, "2"))?;
         fixture.start("new", |options| options)?;
-        wait_for_reason(&mut fixture, "new", "other_lock", "another store")?;
-        fixture.admin().merge_patch_pod(&fixture.namespace, "old", &json!({"metadata": {"labels": {ROLE: null}}}))?;
-        fixture.start("successor", |options| options)?;
-        wait_for_reason(&mut fixture, "new", "lock_held", "successor")
+        leads(&fixture, "new")?;
+        ensure!(fixture.times_logged("new", "another store")? == 0);
+        Ok(())
+    }
+
+    /// An upgrade updates the admission policy only after the pods.
+    #[tokio::test]
+    async fn a_pod_whose_store_annotation_is_refused_shows_its_lock_and_tries_again() -> Result<()> {
+        let mut fixture = PodFixture::shared(&[&LONG_LEASE]).await?;
+        let gate = Gate::join(&mut fixture, "web-0", "", |asked| {
+            if asked.body["metadata"]["annotations"][STORE].is_null() {
+                GateAction::Pass
+            } else {
+                GateAction::Refuse(422)
+            }
+        })?;
+        fixture.wait_until_settled()?;
+        ensure!(fixture.pod("web-0")?.label(LOCK).is_some());
+        let kubeconfig = format!("--kubeconfig={}", gate.kubeconfig().display());
+        let flags = [&*kubeconfig, "--namespace", &fixture.namespace, "--identity=web-0", "--election=test"];
+        Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&flags, &["--etcd-endpoints", &fixture.etcd.endpoint()]], 0)?
+            .has("warning", "label", "cannot show its store")?;
+        gate.pass_everything();
+        fixture.wait_for_pod("web-0", support::PATIENCE, |pod| pod.annotation(STORE).is_some()).map(drop)
     }
 
     #[tokio::test]
-    async fn the_pod_of_a_stopped_rollout_gives_way_to_a_younger_pod_of_the_old_revision() -> Result<()> {
-        let mut fixture = with_old_leader(HASH).await?;
-        let mut stuck = PodOptions::new("stuck", ACCOUNT).labelled(HASH, "2").labelled(ELECTION, "new");
-        stuck.readiness_path = Some(GATE);
-        fixture.create(&stuck)?;
-        let container = json!({
-            "name": "app", "image": "app:1", "imageID": "", "restartCount": 0, "ready": false,
-            "state": {"running": {"startedAt": "2020-01-01T00:00:00Z"}},
-        });
-        let status = format!("/api/v1/namespaces/{}/pods/stuck/status", fixture.namespace);
-        fixture
-            .admin()
-            .patch(&status, Content::MergePatch, &json!({"status": {"containerStatuses": [container]}}))?
-            .ok()?;
-        fixture.proxy_to_etcd("stuck")?.cut_and_refuse();
-        fixture.start("stuck", renamed("new"))?;
-        fixture.sidecar("stuck")?.wait_for_log("the pod old uses another lock")?;
-        remove(&mut fixture, "old")?;
-        fixture.sidecar("stuck")?.wait_for_log("no other pod keeps")?;
+    async fn a_pod_that_cannot_lead_does_not_block_the_replacement_of_an_old_pod() -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let health = format!("--app-health=file:{}", folder.path().join("missing").display());
+        for has_store in [false, true] {
+            let mut fixture = with_old_leader(HASH).await?;
+            fixture.create(&pod_options("stuck").labelled(HASH, "2"))?;
+            if !has_store {
+                fixture.proxy_to_etcd("stuck")?.cut_and_refuse();
+            }
+            fixture.start("stuck", |options| options.with(&["--lock-key=/other", &health]))?;
+            if has_store {
+                wait_for_reason(&mut fixture, "stuck", "other_lock", "the pod old")?;
+            }
+            remove(&mut fixture, "old")?;
+            thread::sleep(SEVERAL_LOOKS);
+            fixture.create(&pod_options("young").labelled(HASH, "1"))?;
+            fixture.start("young", |options| options)?;
+            leads(&fixture, "young")?;
 
-        fixture.create(&pod_options("young").labelled(HASH, "1"))?;
-        fixture.start("young", renamed("test"))?;
-        leads(&fixture, "young")?;
-        fixture.sidecar("stuck")?.wait_for_log("the pod young uses another lock").map(drop)
+            std::fs::write(folder.path().join("missing"), "")?;
+            fixture.proxy_to_etcd("stuck")?.heal();
+            wait_for_reason(&mut fixture, "stuck", "other_lock", "the pod young")?;
+            ensure!(fixture.times_logged("stuck", "leading:")? == 0);
+            std::fs::remove_file(folder.path().join("missing"))?;
+        }
+        Ok(())
     }
 
     #[tokio::test]
@@ -223,14 +270,10 @@ mod slow {
         let mut fixture = with_old_leader(HASH).await?;
         fixture.create(&pod_options("new").labelled(HASH, "2"))?;
         fixture.start("new", |options| options.with(&["--lock-key", "/other"]))?;
-        for (fixture, text) in [(fixture, "a named lock to start"), (beside_a_draining_leader().await?, "terminating")]
-        {
-            support::Wait::SELDOM.within(Duration::from_secs(120)).until(text, || {
-                let events = fixture.admin().events(&fixture.namespace)?;
-                Ok(events.iter().any(|event| event["note"].to_string().contains(text)))
-            })?;
-        }
-        Ok(())
+        support::Wait::SELDOM.within(Duration::from_secs(120)).until("the event", || {
+            let events = fixture.admin().events(&fixture.namespace)?;
+            Ok(events.iter().any(|event| event["note"].to_string().contains("a named lock to start")))
+        })
     }
 }
 
@@ -258,7 +301,8 @@ mod soak {
                 let pod = format!("{case}-{version}");
                 fixture.create(&pod_options(&pod).labelled(HASH, revision).labelled("app", "web"))?;
                 let began = Moment::now();
-                fixture.start(&pod, |options| SidecarOptions { binary, ..renamed("test")(options) })?;
+                let same_store = beside(&fixture, "old")?;
+                fixture.start(&pod, |options| SidecarOptions { binary, ..renamed("test")(same_store(options)) })?;
                 passes(&mut fixture, &pod)?;
                 fixture.wait_for_role(&pod, Some("follower"))?;
                 let took = Moment::now().since(began);

@@ -11,7 +11,7 @@ use support::{HttpClient, PATIENCE, SidecarOptions, wait_for};
 
 use crate::fixture::{ACCOUNT, ELECTION, LONG_LEASE, PodFixture, SHORT_VALIDITY, pod_options};
 
-pub const GATE: &str = "/readyz?gate=rollout";
+const GATE: &str = "/readyz?gate=rollout";
 pub const HASH: &str = "pod-template-hash";
 const IS_HELD: &str = "this pod stays unready";
 
@@ -59,7 +59,7 @@ pub fn passes(fixture: &mut PodFixture, pod: &str) -> Result<()> {
 }
 
 /// Returns the warning.
-fn is_held(fixture: &mut PodFixture, pod: &str) -> Result<String> {
+pub fn is_held(fixture: &mut PodFixture, pod: &str) -> Result<String> {
     assert_eq!(probe(fixture, pod, GATE)?, 503, "{pod}");
     fixture.sidecar(pod)?.wait_for_log(IS_HELD)
 }
@@ -108,6 +108,9 @@ async fn only_a_pod_that_replaces_a_ready_pod_needs_the_store() -> Result<()> {
 }
 
 mod slow {
+    use support::check::Checked;
+    use support::{Direction, Flow};
+
     use super::*;
 
     #[tokio::test]
@@ -178,6 +181,51 @@ mod slow {
     }
 
     #[tokio::test]
+    async fn an_old_leader_in_an_unready_pod_keeps_the_gate_closed() -> Result<()> {
+        let mut fixture = with_old_leader(HASH).await?;
+        let running = json!({"running": {"startedAt": "2020-01-01T00:00:00Z"}});
+        fixture.admin().write_container_state(&fixture.namespace, "old", &running, 0)?;
+        start_without_etcd(&mut fixture, "early", (HASH, "2"), |options| options)?;
+        is_held(&mut fixture, "early")?;
+        fixture.admin().write_conditions(&fixture.namespace, "old", false, false)?;
+        start_without_etcd(&mut fixture, "late", (HASH, "2"), |options| options)?;
+        is_held(&mut fixture, "late")?;
+        // Longer than any time after which a gate opens because no old pod leads, or none is ready.
+        thread::sleep(Duration::from_secs(45));
+        for pod in ["early", "late"] {
+            assert_eq!(probe(&mut fixture, pod, GATE)?, 503, "{pod}");
+        }
+        fixture.admin().delete_pod_within(&fixture.namespace, "old", 1)?;
+        passes(&mut fixture, "late")
+    }
+
+    #[tokio::test]
+    async fn a_member_that_has_formed_its_own_cluster_stops_no_rollout() -> Result<()> {
+        let mut fixture = with_old_leader(HASH).await?;
+        let stray = EtcdServer::start_with(EtcdOptions::fast()).await?;
+        fixture.create(&pod_options("new").labelled(HASH, "2"))?;
+        // The stray member is the first to respond.
+        let members = ["old", "new"].map(|pod| fixture.proxy_to_etcd(pod));
+        let mut etcd_endpoints = vec![stray.endpoint()];
+        for member in members {
+            let member = member?;
+            member.set(Direction::ToClient, Flow::Delay(Duration::from_millis(30)));
+            etcd_endpoints.push(format!("http://{}", member.address()));
+        }
+        let endpoints = format!("--etcd-endpoints={}", etcd_endpoints.join(","));
+        fixture.start("new", |options| SidecarOptions { etcd_endpoints, ..options })?;
+        passes(&mut fixture, "new")?;
+        ensure!(fixture.times_logged("new", IS_HELD)? == 0);
+        let flags = [&*endpoints, "--election=test", "--namespace", &fixture.namespace];
+        Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&flags], 0)?.has(
+            "warning",
+            "connection",
+            &stray.endpoint(),
+        )?;
+        Ok(())
+    }
+
+    #[tokio::test]
     async fn endpoints_of_two_clusters_stop_a_rollout() -> Result<()> {
         let mut fixture = with_old_leader(HASH).await?;
         let other = EtcdServer::start_with(EtcdOptions::fast()).await?;
@@ -199,7 +247,8 @@ mod slow {
         other.put("/blocked", "maintenance", 0).await?;
         fixture.create(&pod_options("new").labelled(HASH, "2"))?;
         fixture.start("new", |options| {
-            SidecarOptions { etcd_endpoints: vec![other.endpoint()], ..options }.with(&["--lock-key=/blocked"])
+            SidecarOptions { etcd_endpoints: vec![other.endpoint()], ..options }
+                .with(&["--lock-key=/blocked", "--epoch=1"])
         })?;
         fixture.sidecar("new")?.wait_for_log("has no lease")?;
         assert!(is_held(&mut fixture, "new")?.contains("has no lease"));

@@ -61,6 +61,7 @@ limits the fields. Takes a list of the arguments and the settings.
 {{- $role := printf "'%s'" $settings.key -}}
 {{- $election := printf "'%s'" $settings.electionKey -}}
 {{- $lock := printf "'%s'" $settings.lockLabelKey -}}
+{{- $store := printf "'%s'" $settings.storeKey -}}
 {{- $term := printf "'%s'" $settings.termKey -}}
 {{- $cost := "'controller.kubernetes.io/pod-deletion-cost'" -}}
 {{- $receipt := "'bellwether.dev/deletion-cost'" -}}
@@ -132,7 +133,7 @@ spec:
         variables.changedLabels.filter(key, !(key in [{{ $role }}, {{ $election }}, {{ $lock }}] || key in variables.allowedKeys))
     - name: refusedAnnotations
       expression: >-
-        variables.changedAnnotations.filter(key, !(key == {{ $term }} || key in variables.costKeys || key in variables.allowedKeys
+        variables.changedAnnotations.filter(key, !(key in [{{ $term }}, {{ $store }}] || key in variables.costKeys || key in variables.allowedKeys
         || key in variables.openShiftKeys))
     # The second annotation says which deletion cost this sidecar has set.
     - name: costWasAbsentOrOwn
@@ -173,6 +174,10 @@ spec:
         !({{ $lock }} in variables.changedLabels)
         || (variables.own && {{ $lock }} in variables.labelsAfter && variables.labelsAfter[{{ $lock }}].matches('^[0-9a-f]{16}$'))
       message: the label {{ $settings.lockLabelKey }} may only be set on the sidecar's own pod, to 16 hexadecimal digits
+    - expression: >-
+        !({{ $store }} in variables.changedAnnotations) || (variables.own && {{ $store }} in variables.annotationsAfter
+        && variables.annotationsAfter[{{ $store }}].matches('^[0-9a-f]{16}(,[0-9a-f]{16})*$'))
+      message: the annotation {{ $settings.storeKey }} may only be set on the sidecar's own pod, to a list of hashes
     - expression: size(variables.refusedLabels) == 0
       messageExpression: >-
         'the label ' + variables.refusedLabels[0] + ' may not change. ' + variables.advice

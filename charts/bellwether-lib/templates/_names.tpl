@@ -47,12 +47,17 @@ app.kubernetes.io/managed-by: {{ .root.Release.Service }}
 {{- end -}}
 {{- end }}
 
-{{/* The key of the label with the hash of the lock's name. The sidecar derives it in the same way. Takes the election's key. */}}
-{{- define "bellwether.lockLabelKey" -}}
-{{- if eq . "bellwether.dev/election" -}}
-  bellwether.dev/lock
+{{/*
+The key with which a pod shows its "lock" or its "store". The sidecar derives it in the same way. Takes a list of that word and the
+election's key.
+*/}}
+{{- define "bellwether.keyOf" -}}
+{{- $name := index . 0 -}}
+{{- $key := index . 1 -}}
+{{- if eq $key "bellwether.dev/election" -}}
+  bellwether.dev/{{ $name }}
 {{- else -}}
-  {{- printf "%s%s.lock" (regexFind "^.*/" .) (base . | trunc 58) -}}
+  {{- printf "%s%s.%s" (regexFind "^.*/" $key) (base $key | trunc (sub 62 (len $name) | int)) $name -}}
 {{- end -}}
 {{- end }}
 

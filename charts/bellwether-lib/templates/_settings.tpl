@@ -44,7 +44,8 @@ several values, or a value with the cluster.
   "labelled" $label.enabled
   "hasToken" (eq (include "bellwether.hasToken" .) "true")
   "electionKey" $label.electionKey
-  "lockLabelKey" (include "bellwether.lockLabelKey" $label.electionKey)
+  "lockLabelKey" (include "bellwether.keyOf" (list "lock" $label.electionKey))
+  "storeKey" (include "bellwether.keyOf" (list "store" $label.electionKey))
   "termKey" $label.termAnnotationKey
   "key" ($label.key | default $preset.key)
   "leader" ($label.leader | default $preset.leader)
@@ -224,6 +225,9 @@ they may be templates for another program. Takes a list of the root, the map, th
   {{- end -}}
   {{- if eq $settings.key $settings.lockLabelKey -}}
     {{- $faults = append $faults (printf "label.key is %q, but in that label the sidecar shows which lock it uses: use another key" $settings.key) -}}
+  {{- end -}}
+  {{- if eq $settings.termKey $settings.storeKey -}}
+    {{- $faults = append $faults (printf "label.termAnnotationKey is %q, but in that annotation the sidecar shows which store it uses: use another key" $settings.termKey) -}}
   {{- end -}}
 {{- end -}}
 {{- range $value := list "priority" "preferAfter" -}}

@@ -97,7 +97,7 @@ Ends the rendering if values contradict each other. Includes the library's check
 {{- end -}}
 {{- $labels := include "bellwether.app.selectorLabels" (list . "replica") | fromYaml -}}
 {{- $_ := set $labels .Values.label.electionKey "" -}}
-{{- $_ := set $labels (include "bellwether.lockLabelKey" .Values.label.electionKey) "" -}}
+{{- $_ := set $labels (include "bellwether.keyOf" (list "lock" .Values.label.electionKey)) "" -}}
 {{- $_ := set $labels (.Values.label.key | default (get (include "bellwether.presets" . | fromYaml) .Values.label.preset).key) "" -}}
 {{- range $key, $_ := merge (dict) .Values.podLabels .Values.commonLabels -}}
   {{- if hasKey $labels $key -}}

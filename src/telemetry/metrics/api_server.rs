@@ -109,7 +109,6 @@ impl LabelMetrics {
             KubernetesReport::Failed(_)
             | KubernetesReport::LabelSet(_)
             | KubernetesReport::LockChecked(_)
-            | KubernetesReport::TermFell { .. }
             | KubernetesReport::LeaderUnlabelled(_)
             | KubernetesReport::PodReady(_)
             | KubernetesReport::Life(_)

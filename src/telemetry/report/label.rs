@@ -54,7 +54,7 @@ impl LabelReporter {
         match report {
             KubernetesReport::LabelSet(_) | KubernetesReport::PodReady(_) | KubernetesReport::Life(_) => {}
             KubernetesReport::LockChecked(check) => self.lock_checked(check),
-            KubernetesReport::TermFell { .. } | KubernetesReport::LeaderUnlabelled(_) => {
+            KubernetesReport::LeaderUnlabelled(_) => {
                 warn!("{}", report.warning().unwrap_or_default());
             }
             KubernetesReport::Patched(result) => {

@@ -69,6 +69,8 @@ pub enum LockAddress {
         place: String,
         /// The part of `place` that is the same however the store is reached.
         scope: String,
+        /// Each `host:port` at which the store is reached.
+        hosts: Vec<String>,
         /// The folder on this machine that the store uses, if there is one.
         folder: Option<PathBuf>,
     },
@@ -102,6 +104,21 @@ impl StoreDescription {
             LockAddress::Key { key, .. } => vec![self.lock, key.as_str()],
             LockAddress::Lease { name, .. } => vec![self.lock, namespace, name],
             LockAddress::Record { scope, .. } => vec![self.lock, scope, namespace, election],
+        }
+    }
+
+    /// The addresses at which the store is reached, without what can differ for one address, such as the scheme. Sidecars
+    /// of all versions compare a hash of each.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
+        match &self.address {
+            LockAddress::Key { endpoints, .. } => {
+                endpoints.iter().filter_map(|url| Some(url.split_once("://")?.1.to_lowercase())).collect()
+            }
+            LockAddress::Lease { .. } => Vec::new(),
+            LockAddress::Record { hosts, scope, .. } => {
+                hosts.iter().map(|host| format!("{}/{scope}", host.to_lowercase())).collect()
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{ElectionName, NamedRecord, StoreCall, StoreError};
+use crate::clock;
 use crate::election::etcd::{CandidateKey, LockKey};
 use crate::election::{CandidateView, SharedRecord};
 use crate::ids::{Revision, Server};
@@ -18,6 +19,17 @@ pub trait Surveyor: Send {
     /// Reads the election of the store's settings, but leaves out its records if they need other permissions.
     fn survey_lock(&mut self) -> StoreCall<'_, Survey> {
         self.survey(SurveyScope::Election)
+    }
+
+    /// A number that the next fencing token of this election will not be below. Unlike a survey, it stays true.
+    ///
+    /// In etcd it is the store's revision. Files and PostgreSQL take their tokens from a clock, in milliseconds.
+    fn token_floor(&mut self) -> StoreCall<'_, Revision> {
+        Box::pin(async {
+            let lock = self.survey_lock().await?.elections.pop().map(|election| election.lock).transpose()?;
+            let by_clock = Revision(clock::now().wall.unix_nanos() / 1_000_000);
+            Ok(if let Some(LockState::Keys(keys)) = lock { keys.revision } else { by_clock })
+        })
     }
 }
 

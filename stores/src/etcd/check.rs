@@ -10,7 +10,7 @@ use super::cluster::Cluster;
 use super::endpoint::Endpoint;
 use super::error::{from_client_error, is_no_leader, store_error};
 use super::keys::ElectionKeys;
-use super::one_store::foreign_by_lease;
+use super::one_store::{Comparison, compare};
 use super::probe::probe;
 use super::session::Session;
 use super::version::known_problem;
@@ -34,18 +34,28 @@ pub(super) async fn servers(cluster: &Cluster, key: &LockKeyName, request: &Chec
     });
     let (members, clusters): (Vec<_>, Vec<_>) = join_all(tries).await.into_iter().unzip();
     found = Findings::of_servers(members);
-    let mut clusters = clusters.into_iter().flatten();
-    if let Some((first, cluster)) = clusters.next()
-        && let Some((other, _)) = clusters.find(|(_, other)| *other != cluster)
+    let clusters: Vec<_> = clusters.into_iter().flatten().collect();
+    if let Some((first, cluster)) = clusters.first()
+        && let Some((other, _)) = clusters.iter().find(|(_, other)| other != cluster)
     {
-        add_two_clusters(first, other, &mut found);
+        let members = |cluster| clusters.iter().filter(|(_, other)| other == cluster).count();
+        let has_majority = clusters.iter().any(|(_, cluster)| members(cluster) * 2 > endpoints.len());
+        add_two_clusters([first, other], has_majority, &mut found);
     }
     found
 }
 
-fn add_two_clusters(first: &str, other: &str, found: &mut Findings) {
-    found
-        .fail(Topic::Connection, format!("{first} and {other} belong to different etcd clusters; correct {ENDPOINTS}"));
+/// As in the election, an etcd that has most of the endpoints can be used.
+fn add_two_clusters([first, other]: [&str; 2], has_majority: bool, found: &mut Findings) {
+    let (verdict, fix) = if has_majority {
+        (
+            Verdict::Warning,
+            format!("the one with most endpoints is used; repair the other member, or correct {ENDPOINTS}"),
+        )
+    } else {
+        (Verdict::Failed, format!("correct {ENDPOINTS}"))
+    };
+    found.add(verdict, Topic::Connection, format!("{first} and {other} belong to different etcd clusters; {fix}"));
 }
 
 async fn try_member(
@@ -131,12 +141,20 @@ async fn try_access(cluster: &Cluster, key: &LockKeyName, request: &CheckRequest
             match endpoint.call_within(request.timeout, request.timeout, read).await {
                 // A refusal is the response of the whole cluster, and a member that is down must not hide it.
                 Err(error) if error.kind != CallErrorKind::PermissionDenied => Err(store_error(&error, lock)),
-                observed => Ok((endpoint, observed)),
+                observed => Ok((&**endpoint, observed)),
             }
         }
         .boxed()
     });
-    let ((endpoint, observed), _) = found.require(Topic::Read, select_ok(reads.collect::<Vec<_>>()).await)?;
+    let ((mut endpoint, mut observed), _) = found.require(Topic::Read, select_ok(reads.collect::<Vec<_>>()).await)?;
+    // A candidate finds a second cluster only when it joins, and the ids of two clusters are often equal.
+    if request.part == Participation::Candidate
+        && let Comparison { member, differing: Some(differing) } = compare(&endpoints, endpoint).await
+    {
+        add_two_clusters(differing.map(Endpoint::url), member.is_some(), found);
+        endpoint = member.unwrap_or(endpoint);
+        observed = endpoint.call_within(request.timeout, request.timeout, read).await;
+    }
     // This comes first, because a user of named locks may lack the election's permissions.
     let other = key.in_other_layout().locks_prefix();
     let read = dry_run(endpoint, &TxnOp::get(other.as_str(), Some(GetOptions::new().with_prefix())), request).await;
@@ -149,10 +167,6 @@ async fn try_access(cluster: &Cluster, key: &LockKeyName, request: &CheckRequest
     found.pass(Topic::Read, format!("may read {lock} and its candidates"));
     if request.part == Participation::Observer {
         return Some(());
-    }
-    // A candidate finds this only when it joins, and the ids of two clusters are often equal.
-    if let Some(other) = foreign_by_lease(&endpoints, endpoint).await {
-        add_two_clusters(endpoint.url(), other.url(), found);
     }
     if let Body::Observed { blockers, candidates, .. } = observed.body {
         let without_lease = candidates.iter().filter(|it| it.lease.is_none());

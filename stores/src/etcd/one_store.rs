@@ -51,9 +51,30 @@ pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Re
     if foreign.is_none() && is_undecided { Err(login_pending()) } else { Ok(foreign) }
 }
 
-/// The same for a test, which must change no key: a lease takes the place of the mark. etcd's leader responds to the
-/// question about a lease, so a member that lags does not matter.
-pub(super) async fn foreign_by_lease<'a>(endpoints: &'a [Arc<Endpoint>], first: &Endpoint) -> Option<&'a Endpoint> {
+/// What a test has found out about the endpoints.
+pub(super) struct Comparison<'a> {
+    /// A member of the etcd in which a candidate would lead. `None` if no etcd has enough of the endpoints.
+    pub(super) member: Option<&'a Endpoint>,
+    /// Two endpoints that belong to different etcds.
+    pub(super) differing: Option<[&'a Endpoint; 2]>,
+}
+
+/// Applies the election's rule for a test, which must change no key. `first` is an endpoint that responds.
+pub(super) async fn compare<'a>(endpoints: &'a [Arc<Endpoint>], first: &'a Endpoint) -> Comparison<'a> {
+    let (has_majority, foreign) = members_by_lease(endpoints, first).await.unwrap_or_default();
+    let Some(other) = foreign.first() else { return Comparison { member: Some(first), differing: None } };
+    let (mut member, differing) = (has_majority.then_some(first), Some([first, *other]));
+    for other in foreign {
+        if member.is_none() && members_by_lease(endpoints, other).await.is_some_and(|(has_majority, _)| has_majority) {
+            member = Some(other);
+        }
+    }
+    Comparison { member, differing }
+}
+
+/// Whether most endpoints belong to the etcd of `first`, and those that were seen not to. A lease takes the place of the
+/// mark. etcd's leader responds to the question about a lease, so a member that lags does not matter.
+async fn members_by_lease<'a>(endpoints: &'a [Arc<Endpoint>], first: &Endpoint) -> Option<(bool, Vec<&'a Endpoint>)> {
     if endpoints.len() < 2 {
         return None;
     }
@@ -65,19 +86,19 @@ pub(super) async fn foreign_by_lease<'a>(endpoints: &'a [Arc<Endpoint>], first: 
         (&**other, lease.map(|lease| lease.ttl() >= 0))
     };
     let mut responses: FuturesUnordered<_> = endpoints.iter().filter(|it| it.url() != first.url()).map(ask).collect();
-    let (mut with_lease, mut foreign) = (1, None);
+    let (mut with_lease, mut foreign) = (1, Vec::new());
     while with_lease * 2 <= endpoints.len()
         && let Some((other, has_lease)) = responses.next().await
     {
         match has_lease {
             Ok(true) => with_lease += 1,
-            Ok(false) => foreign = Some(other),
+            Ok(false) => foreign.push(other),
             Err(_down) => {}
         }
     }
     // This fails if the lease has expired meanwhile.
     call_at(first, |mut client| async move { client.lease_revoke(id).await }).await.ok()?;
-    foreign
+    Some((with_lease * 2 > endpoints.len(), foreign))
 }
 
 /// The message for a foreign endpoint.

@@ -48,6 +48,7 @@ impl ConfiguredFiles {
             kind: RecordKind::Plain,
             place: location.path.join(location.names.record()).display().to_string(),
             scope: location.path.display().to_string(),
+            hosts: Vec::new(),
             folder: Some(location.path.clone()),
         };
         let description = StoreDescription { election, lock: "file", title: "the folder of the lock", address };

@@ -14,7 +14,7 @@ use super::error::{LeaseError, LeaseUser};
 use super::object::{self, NOTE_KEY};
 use super::records::{self, ELECTION_LABEL, record_in};
 use crate::contract::{ElectionName, ElectionState, LockState, StoreCall, StoreError, Survey, SurveyScope, Surveyor};
-use crate::ids::Server;
+use crate::ids::{Revision, Server};
 use crate::kubernetes::ApiCode;
 
 /// As in kubectl.
@@ -44,6 +44,16 @@ impl Surveyor for LeaseSurveyor {
     fn survey_lock(&mut self) -> StoreCall<'_, Survey> {
         Box::pin(async {
             Ok(Survey { elections: vec![only_lock(&self.leases, self.timeout).await?], ..Survey::default() })
+        })
+    }
+
+    /// A term is the version that the Lease had before it, and a new Lease gets a version above that of the list.
+    fn token_floor(&mut self) -> StoreCall<'_, Revision> {
+        Box::pin(async {
+            let found = self.leases.within(self.timeout, self.leases.list_lock()).await?;
+            let version =
+                found.items.first().and_then(DynamicObject::resource_version).or(found.metadata.resource_version);
+            Ok(Revision(version.and_then(|text| text.parse().ok()).unwrap_or_default()))
         })
     }
 }

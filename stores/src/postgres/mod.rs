@@ -64,8 +64,8 @@ struct ConfiguredPostgres {
 
 impl ConfiguredPostgres {
     fn new(election: ElectionName, settings: Settings) -> Self {
-        let (place, scope) = (settings.place(), settings.scope());
-        let address = LockAddress::Record { kind: RecordKind::Replicated, place, scope, folder: None };
+        let (place, scope, hosts) = (settings.place(), settings.scope(), settings.host_names());
+        let address = LockAddress::Record { kind: RecordKind::Replicated, place, scope, hosts, folder: None };
         let database = Arc::new(Database::new(settings, election.clone()));
         Self { description: StoreDescription { election, lock: "postgres", title: "PostgreSQL", address }, database }
     }

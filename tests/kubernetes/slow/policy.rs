@@ -13,7 +13,7 @@ use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content, PodOptions, 
 use support::wait_for_value;
 
 use crate::admission::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates, each_rule_alone};
-use crate::fixture::{COST, COST_RECEIPT, ELECTION as ELECTION_KEY, ROLE, TERM};
+use crate::fixture::{COST, COST_RECEIPT, ELECTION as ELECTION_KEY, ROLE, STORE, TERM};
 use crate::helm::Helm;
 use crate::lease_policy::the_policy_of_the_manifests_guards_leases;
 
@@ -186,6 +186,8 @@ fn forbidden() -> Vec<Case> {
         case("add a label", "web-0", "web-0", label("more", Some("x")), "label more may"),
         case("remove a label", "web-0", "web-1", label("app", None), "label app may"),
         case("another's lock", "web-0", "web-1", label(LOCK, Some(LOCK_HASH)), "16 hexadecimal digits"),
+        case("another's store", "web-0", "web-1", annotation(STORE, Some(LOCK_HASH)), "a list of hashes"),
+        case("a store that is no hash", "web-0", "web-0", annotation(STORE, Some("mine")), "a list of hashes"),
         case("a lock that is no hash", "web-0", "web-0", label(LOCK, Some("mine")), "16 hexadecimal digits"),
         case("another annotation", "web-0", "web-0", annotation("note", Some("x")), "annotation note may"),
         case("add an annotation", "web-0", "web-1", annotation("more", Some("x")), "allowedKeys"),
@@ -221,6 +223,7 @@ fn an_election(fixture: &PolicyFixture) -> Result<()> {
         |role: Option<&str>, term: &str| json!({"metadata": {"labels": {ROLE: role}, "annotations": {TERM: term}}});
     let take_over = [
         ("show a lock", &web_0, "web-0", label(LOCK, Some("ffffffffffffffff"))),
+        ("show a store", &web_0, "web-0", annotation(STORE, Some("ffffffffffffffff,0123456789abcdef"))),
         ("show another lock", &web_0, "web-0", label(LOCK, Some(LOCK_HASH))),
         ("lead", &web_0, "web-0", role(Some("leader"), "0/7")),
         ("set its cost", &web_0, "web-0", leader_with_cost("1000000007", ROLE)),
@@ -355,6 +358,7 @@ fn the_policy_uses_the_label_keys_and_values_of_the_chart() -> Result<()> {
     }
     let mut with_lock = own("head", "blue");
     with_lock["metadata"]["labels"]["example.com/election.lock"] = json!(LOCK_HASH);
+    with_lock["metadata"]["annotations"] = json!({"example.com/election.store": LOCK_HASH});
     fixture.patch(&web_0, "web-0", &with_lock)?.ok()?;
     // With other keys configured, the default key is an ordinary label.
     ensure!(fixture.patch(&web_0, "web-0", &label(ROLE, Some("leader")))?.status == REFUSED);

@@ -14,6 +14,7 @@ use support::{released, skip};
 use self::release::{Outcome, Release};
 use crate::journal::Journal;
 
+mod old_leader;
 mod release;
 mod soak;
 mod stores;
@@ -97,10 +98,14 @@ fn install(
     Ok(Some(release))
 }
 
-fn a_wrong_probe_stops_the_rollout_and_another_store_does_not(old: Old, kind: &str) -> Result<()> {
+fn a_wrong_probe_and_a_falling_token_stop_the_rollout(old: Old, kind: &str) -> Result<()> {
     let Some(release) = install(old, kind, json!({}), |_| Ok(()))? else { return Ok(()) };
     stops_with(&release.roll_out_safely(&[("appHealth.target", json!("http://127.0.0.1:8080/missing"))])?, "404")?;
-    let outcome = release.roll_out_safely(&[("etcd.endpoints", json!(["$OTHER_ETCD"]))])?;
+    // Only pods of this version show their store.
+    release.completes(&[])?;
+    let other_store = ("etcd.endpoints", json!(["$OTHER_ETCD"]));
+    stops_with(&release.roll_out_safely(std::slice::from_ref(&other_store))?, "--epoch 1")?;
+    let outcome = release.roll_out_safely(&[other_store, ("election.epoch", json!(1))])?;
     ensure!(outcome == Outcome::Completed, "{outcome:?}");
     Ok(())
 }
@@ -121,7 +126,7 @@ fn a_wrapped_program_starts_after_the_last_unwrapped_one(old: Old, kind: &str) -
 
 #[test]
 fn the_probe_and_the_store_of_a_released_deployment_change() -> Result<()> {
-    a_wrong_probe_stops_the_rollout_and_another_store_does_not(Old::Released, "Deployment")
+    a_wrong_probe_and_a_falling_token_stop_the_rollout(Old::Released, "Deployment")
 }
 
 #[test]

@@ -72,18 +72,13 @@ impl Release {
         Ok(())
     }
 
-    /// Like [`roll_out`](Self::roll_out), and checks that two never lead, and that no fencing token falls in silence.
+    /// Like [`roll_out`](Self::roll_out), and checks that two never lead, and that no fencing token falls.
     pub fn roll_out_safely(&self, changes: &[(&str, Value)]) -> Result<Outcome> {
-        let earlier = self.warnings(&[])?;
         let watching = self.scenario.watch(APPLICATION_POLL_INTERVAL)?;
         let outcome = self.roll_out(changes)?;
         let audit = watching.end()?;
         ensure!(!audit.has_overlap_in_time(), "two have led: {audit}\n{}", self.scenario.describe()?);
-        if !audit.terms_not_growing.is_empty() {
-            self.scenario.wait_for("an event about the fencing token", || {
-                Ok(self.warnings(&earlier)?.into_iter().find(|it| it["note"].to_string().contains("fencing token")))
-            })?;
-        }
+        ensure!(audit.terms_not_growing.is_empty(), "a fencing token has fallen: {audit}");
         Ok(outcome)
     }
 

@@ -62,8 +62,8 @@ spec:
     expression: variables.changedLabels.filter(key, !(key in ['bellwether.dev/role', 'bellwether.dev/election', 'bellwether.dev/lock']
       || key in variables.allowedKeys))
   - name: refusedAnnotations
-    expression: variables.changedAnnotations.filter(key, !(key == 'bellwether.dev/term' || key in variables.costKeys || key in variables.allowedKeys
-      || key in variables.openShiftKeys))
+    expression: variables.changedAnnotations.filter(key, !(key in ['bellwether.dev/term', 'bellwether.dev/store'] || key in variables.costKeys
+      || key in variables.allowedKeys || key in variables.openShiftKeys))
   - name: costWasAbsentOrOwn
     expression: '!(''controller.kubernetes.io/pod-deletion-cost'' in variables.annotationsBefore) || (''bellwether.dev/deletion-cost''
       in variables.annotationsBefore && variables.annotationsBefore[''bellwether.dev/deletion-cost''] == variables.annotationsBefore[''controller.kubernetes.io/pod-deletion-cost'']
@@ -90,6 +90,9 @@ spec:
   - expression: '!(''bellwether.dev/lock'' in variables.changedLabels) || (variables.own && ''bellwether.dev/lock'' in variables.labelsAfter
       && variables.labelsAfter[''bellwether.dev/lock''].matches(''^[0-9a-f]{16}$''))'
     message: the label bellwether.dev/lock may only be set on the sidecar's own pod, to 16 hexadecimal digits
+  - expression: '!(''bellwether.dev/store'' in variables.changedAnnotations) || (variables.own && ''bellwether.dev/store'' in variables.annotationsAfter
+      && variables.annotationsAfter[''bellwether.dev/store''].matches(''^[0-9a-f]{16}(,[0-9a-f]{16})*$''))'
+    message: the annotation bellwether.dev/store may only be set on the sidecar's own pod, to a list of hashes
   - expression: size(variables.refusedLabels) == 0
     messageExpression: '''the label '' + variables.refusedLabels[0] + '' may not change. '' + variables.advice'
     message: no label except those of the sidecar may change

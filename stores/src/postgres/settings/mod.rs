@@ -136,8 +136,12 @@ impl Settings {
 
     /// The hosts and the database.
     pub(super) fn place(&self) -> String {
-        let hosts: Vec<_> = self.hosts.iter().map(Host::to_string).collect();
-        format!("postgresql://{}/{}", hosts.join(","), self.scope())
+        format!("postgresql://{}/{}", self.host_names().join(","), self.scope())
+    }
+
+    /// Each host with its port.
+    pub(super) fn host_names(&self) -> Vec<String> {
+        self.hosts.iter().map(Host::to_string).collect()
     }
 
     /// The database and the schema.

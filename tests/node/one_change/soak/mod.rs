@@ -4,11 +4,12 @@ use anyhow::{Result, ensure};
 
 use super::release::{Outcome, Release};
 use super::{
-    Old, a_wrapped_program_starts_after_the_last_unwrapped_one,
-    a_wrong_probe_stops_the_rollout_and_another_store_does_not, change_and_roll_back, entries,
+    Old, a_wrapped_program_starts_after_the_last_unwrapped_one, a_wrong_probe_and_a_falling_token_stop_the_rollout,
+    change_and_roll_back, entries,
 };
 
 mod costs;
+mod false_alarms;
 
 /// Each part is a test, so that they run at once, and each ends within its time limit.
 const PARTS: usize = 6;
@@ -69,9 +70,7 @@ const WORKLOADS: [(Old, &str); 4] = [
 
 #[test]
 fn the_probe_and_the_store_of_each_workload_change() -> Result<()> {
-    WORKLOADS
-        .into_iter()
-        .try_for_each(|(old, kind)| a_wrong_probe_stops_the_rollout_and_another_store_does_not(old, kind))
+    WORKLOADS.into_iter().try_for_each(|(old, kind)| a_wrong_probe_and_a_falling_token_stop_the_rollout(old, kind))
 }
 
 #[test]

@@ -21,8 +21,6 @@ pub struct PodOptions {
     /// Its init containers that continue to run next to the other containers.
     pub native_sidecars: Vec<String>,
     pub containers: Vec<&'static str>,
-    /// The path that the readiness probe of each container requests.
-    pub readiness_path: Option<&'static str>,
 }
 
 impl PodOptions {
@@ -36,7 +34,6 @@ impl PodOptions {
             annotations: BTreeMap::new(),
             native_sidecars: Vec::new(),
             containers: vec!["app"],
-            readiness_path: None,
         }
     }
 
@@ -66,7 +63,6 @@ impl PodOptions {
             json!({
                 "name": name,
                 "image": "app:1",
-                "readinessProbe": self.readiness_path.map(|path| json!({"httpGet": {"path": path, "port": 4041}})),
                 "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
             })
         };
