@@ -1,8 +1,14 @@
 //! The settings of this candidate: `--identity`, `--epoch`, `--pod-revision`.
 
+use ring::digest::{SHA256, digest};
+
 use crate::ids::{Epoch, Identity, PodRevision};
 use crate::input::{FaultPhrase, Faults, Flag, Takes, check_identity, check_pod_revision, flags, whole_number};
 use crate::settings::environment::ProcessEnvironment;
+
+/// A longer `--pod-revision` is shortened to the length of a label's value. A Lease lists the revisions of three standbys in
+/// an annotation, whose size the admission policies limit.
+const REVISION_BYTES_MAX: usize = 63;
 
 flags! {
     pub struct CandidateFlags under "Election" {
@@ -16,7 +22,7 @@ flags! {
         /// The revision of this pod's workload: pass the pod's label pod-template-hash (Deployment),
         /// controller-revision-hash (StatefulSet, DaemonSet) or rollouts-pod-template-hash (Argo Rollouts). Pods of the
         /// newest revision are preferred as the next leader, so a rolling update usually changes the leader only once or
-        /// twice [default: unknown]
+        /// twice. A text of more than 63 bytes is shortened with a hash [default: unknown]
         pod_revision: Flag<Option<PodRevision>> = Takes::value("TEXT", parse_pod_revision),
     }
 }
@@ -53,7 +59,18 @@ fn parse_epoch(text: &str) -> Result<Epoch, FaultPhrase> {
     epoch.ok_or_else(|| format!("is not a whole number from 0 to {}; write for example 1", u64::MAX).into())
 }
 
-/// The text is empty if the pod has no such label.
+/// The text is empty if the pod has no such label. It can be longer than a label's value, because the charts join several
+/// labels, and some controllers set more than one of them.
 fn parse_pod_revision(text: &str) -> Result<Option<PodRevision>, FaultPhrase> {
-    (!text.is_empty()).then(|| check_pod_revision(text).map(|()| PodRevision::new(text))).transpose()
+    (!text.is_empty()).then(|| check_pod_revision(text).map(|()| PodRevision::new(&shortened(text)))).transpose()
+}
+
+/// Revisions are only compared for equality, so a hash can stand for the end of a long one.
+fn shortened(revision: &str) -> String {
+    if revision.len() <= REVISION_BYTES_MAX {
+        return revision.to_owned();
+    }
+    let hash = digest(&SHA256, revision.as_bytes());
+    let end = format!("-{:016x}", u64::from_be_bytes(*hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes")));
+    format!("{}{end}", &revision[..revision.floor_char_boundary(REVISION_BYTES_MAX - end.len())])
 }

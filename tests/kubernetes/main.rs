@@ -18,6 +18,7 @@ mod lease_policy;
 mod order;
 mod other_lock;
 mod other_revision;
+mod pod_revision;
 mod pods;
 mod readiness;
 mod rights;

@@ -108,9 +108,8 @@ pub fn check_identity(text: &str) -> Result<(), FaultPhrase> {
     check_controls(text)
 }
 
-/// `--pod-revision`: usually the value of a label, but any short text without control characters is allowed.
+/// `--pod-revision`: usually the value of a label, but any text without control characters is allowed.
 pub fn check_pod_revision(text: &str) -> Result<(), FaultPhrase> {
-    check_length(text, LABEL_BYTES_MAX)?;
     check_controls(text)
 }
 
