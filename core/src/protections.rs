@@ -61,7 +61,11 @@ pub enum Sabotage {
     NoJobCheck,
     /// A leader whose kubelet is silent keeps the lock.
     NoKubeletCheck,
-    /// Such a leader hands over to any standby, ready or not.
+    /// A leader keeps the lock although its pod has become unready, or was never read.
+    NoUnreadyHandover,
+    /// An unready leader hands over although its pod has not served in this term.
+    NoServedTime,
+    /// A leader whose pod cannot serve hands over to any standby, ready or not.
     HandoverToUnready,
     /// A leader without a worker keeps the lock.
     NoWorkerCheck,

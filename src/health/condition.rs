@@ -11,7 +11,7 @@ use crate::time::Instant;
 
 /// What was reported about the pod.
 pub(super) struct ConditionTracker {
-    /// Without it, only the metric shows the condition.
+    /// Without it, only the metric and the diagnosis show the condition.
     prefers_ready: bool,
     /// The id of the first pod that was seen. A later pod with the same name is another one.
     uid: Option<String>,
@@ -47,9 +47,19 @@ impl ConditionTracker {
             self.deletion = Some((grace_period, since));
             reports.push(AppHealthReport::PodDeleted(since.after(grace_period)));
         }
+        self.with_condition(reports, condition)
+    }
+
+    /// The reports for a sidecar that joins the election although it has never read its pod.
+    pub(super) fn never_read(&mut self) -> Vec<AppHealthReport> {
+        self.with_condition(Vec::new(), PodCondition::NeverRead)
+    }
+
+    fn with_condition(&mut self, mut reports: Vec<AppHealthReport>, condition: PodCondition) -> Vec<AppHealthReport> {
         if std::mem::replace(&mut self.condition, condition) != condition {
             self.log_condition();
-            let is_ready = (condition != PodCondition::Unknown).then_some(condition == PodCondition::Ready);
+            let is_known = !matches!(condition, PodCondition::Unknown | PodCondition::NeverRead);
+            let is_ready = is_known.then_some(condition == PodCondition::Ready);
             reports.push(AppHealthReport::ApiServer(KubernetesReport::PodReady(is_ready)));
             reports.push(AppHealthReport::PodCondition(condition));
         }
@@ -59,7 +69,7 @@ impl ConditionTracker {
 
     fn log_condition(&self) {
         match self.condition {
-            PodCondition::Unknown => {}
+            PodCondition::Unknown | PodCondition::WasNotReady | PodCondition::NeverRead => {}
             PodCondition::Ready => info!("the pod is ready"),
             PodCondition::NotReady => info!("the pod is not ready"),
             PodCondition::KubeletSilent if self.prefers_ready => warn!(
@@ -79,7 +89,8 @@ const KUBELET_SILENT: &str = "the pod is not ready although its containers are, 
 const fn outdated(condition: PodCondition) -> PodCondition {
     match condition {
         PodCondition::Unknown | PodCondition::Ready => PodCondition::Unknown,
-        PodCondition::NotReady | PodCondition::KubeletSilent => PodCondition::NotReady,
+        PodCondition::NotReady | PodCondition::KubeletSilent | PodCondition::WasNotReady => PodCondition::WasNotReady,
+        PodCondition::NeverRead => PodCondition::NeverRead,
     }
 }
 
@@ -89,7 +100,7 @@ mod tests {
 
     use super::*;
     use crate::pod::{PodState, pod_for_tests};
-    use PodCondition::{KubeletSilent, NotReady, Ready, Unknown};
+    use PodCondition::{KubeletSilent, NotReady, Ready, Unknown, WasNotReady};
 
     const fn at(second: u64) -> Instant {
         Instant::from_nanos(second * 1_000_000_000)
@@ -116,7 +127,7 @@ mod tests {
         let updates = [pod(Ready, None), PodUpdate::Unreadable, pod(KubeletSilent, None), PodUpdate::Unreadable];
         assert_eq!(
             reports(true, &updates),
-            [Ready, Unknown, KubeletSilent, NotReady].map(AppHealthReport::PodCondition)
+            [Ready, Unknown, KubeletSilent, WasNotReady].map(AppHealthReport::PodCondition)
         );
         assert_eq!(reports(false, &updates), []);
     }

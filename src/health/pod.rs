@@ -17,8 +17,8 @@ use crate::protections::Sabotage;
 use crate::time::Instant;
 
 /// How long the sidecar waits at its start for the API server to report the pod. After that, the application counts as
-/// healthy. Until then, this candidate does not lead. In a cluster the first report takes less than a tenth of this
-/// time.
+/// healthy and the pod as not ready, so that somebody leads in an outage of the API server. Until then, this candidate does
+/// not lead. In a cluster the first report takes less than a tenth of this time.
 const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest sleep before the next look. Timers do not count the time in which the machine sleeps, so a judgement can
 /// be late by this much.
@@ -69,6 +69,9 @@ async fn judge_updates(
     let mut first = Vec::new();
     loop {
         let now = clock::now().boot;
+        if tracker.uid.is_none() && now >= tracker.first_report_deadline {
+            first.extend(conditions.never_read());
+        }
         for report in std::mem::take(&mut first).into_iter().chain(tracker.new_reports(now)) {
             if reports.send(report).await.is_err() {
                 return;
@@ -196,7 +199,7 @@ impl PodHealthTracker {
         match health {
             AppHealth::Healthy if self.uid.is_none() => warn!(
                 "the API server has not reported the pod's status for {} s; until it does, the application counts as \
-                 healthy",
+                 healthy, and the pod as not ready",
                 FIRST_REPORT_TIMEOUT.as_secs()
             ),
             AppHealth::Healthy => info!("the application is healthy"),

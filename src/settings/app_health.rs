@@ -39,9 +39,9 @@ flags! {
         /// connection. exec:<command> runs in /bin/sh and must exit with 0, and exec:["program","argument"] needs no
         /// shell. file:<path>?max-age=10s needs a file no
         /// older than max-age. In Kubernetes, pod requires the pod's containers to be running, and prefers ready pods
-        /// as the next leader. pod?prefer-ready=false drops that preference, and pod?ready=true requires readiness.
-        /// pod?containers=app,worker checks only these containers. The other health check flags do not apply to pod
-        /// [default: no check]
+        /// as the next leader. A leader whose pod has become unready hands over to a ready pod. pod?prefer-ready=false
+        /// turns both off, and pod?ready=true requires readiness. pod?containers=app,worker checks only these
+        /// containers. The other health check flags do not apply to pod [default: no check]
         app_health: Flag<String> = Takes::text("TARGET"),
         probes: ProbeFlags,
     }

@@ -12,7 +12,7 @@ const LEASE_RULE: &str =
     "{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update]}";
 
 /// The first of these pods leads, and none is ready.
-async fn election(lock: &str, health: &str, pods: &[&str]) -> Result<PodFixture> {
+pub async fn election(lock: &str, health: &str, pods: &[&str]) -> Result<PodFixture> {
     let mut fixture =
         PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY, &["--lock", lock, "--app-health", health]]).await?;
     fixture.grant(&format!("[{LEASE_RULE}, {}", &RULES[1..]))?;
@@ -52,9 +52,63 @@ async fn control_with_prefer_ready_off_a_deleted_standby_leads() -> Result<()> {
     fixture.wait_for("web-1", |status, _| status == 200).map(drop)
 }
 
-/// A leader waits for 15 s before it acts on a silent kubelet.
+/// A leader waits for 15 s before it hands over because of its pod.
 mod slow {
+    use std::time::Duration;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_leader_that_has_become_unready_hands_over_but_not_in_an_outage_or_with_prefer_ready_off() -> Result<()> {
+        let pods = ["web-0", "web-1"];
+        let mut staying =
+            [election("etcd", "pod", &pods).await?, election("etcd", "pod?prefer-ready=false", &pods).await?];
+        let mut moving = [election("etcd", "pod", &pods).await?, election("lease", "pod", &pods).await?];
+        for fixture in staying.iter_mut().chain(&mut moving) {
+            for pod in pods {
+                fixture.admin().write_conditions(&fixture.namespace, pod, true, true)?;
+                fixture.sidecar(pod)?.wait_for_log("the pod is ready")?;
+            }
+        }
+        // Only a leader that has been ready for a minute of its term hands over.
+        tokio::time::sleep(Duration::from_secs(61)).await;
+        let hang = |fixture: &mut PodFixture| {
+            fixture.admin().write_conditions(&fixture.namespace, "web-0", false, false)?;
+            let leader = fixture.sidecar("web-0")?;
+            wait_for("the leader is not ready", || Ok(leader.metric("bellwether_pod_ready")? == Some(0.0)))
+        };
+        staying.iter_mut().try_for_each(hang)?;
+        staying[0].proxy("web-0")?.cut_and_refuse();
+        for fixture in &mut moving {
+            hang(fixture)?;
+        }
+        for fixture in &mut moving {
+            fixture.wait_for("web-1", |status, _| status == 200)?;
+            fixture.sidecar("web-0")?.wait_for_log("because its pod is no longer ready")?;
+        }
+        for fixture in &mut staying {
+            ensure!(fixture.times_logged("web-0", "handing over")? == 0, "this leader was the first to be unready");
+        }
+        staying[0].proxy("web-0")?.heal();
+        staying[0].wait_for("web-1", |status, _| status == 200).map(drop)
+    }
+
+    #[tokio::test]
+    async fn a_sidecar_that_has_never_read_its_pod_leads_only_until_a_ready_pod_can() -> Result<()> {
+        let mut fixture = election("etcd", "pod", &[]).await?;
+        fixture.create(&pod_options("cut-off"))?;
+        fixture.proxy("cut-off")?.cut_and_refuse();
+        fixture.start("cut-off", |options| options)?;
+        fixture.wait_for("cut-off", |status, _| status == 200)?;
+
+        fixture.create(&pod_options("web-1"))?;
+        fixture.admin().write_container_state(&fixture.namespace, "web-1", &running(), 0)?;
+        fixture.admin().write_conditions(&fixture.namespace, "web-1", true, true)?;
+        fixture.start("web-1", |options| options)?;
+        fixture.wait_for("web-1", |status, _| status == 200)?;
+        fixture.sidecar("cut-off")?.wait_for_log("because it has never been able to read its pod")?;
+        fixture.wait_for_role("web-1", Some("leader")).map(drop)
+    }
 
     #[tokio::test]
     async fn a_leader_whose_kubelet_is_silent_hands_over_to_the_ready_pod_in_etcd() -> Result<()> {

@@ -16,6 +16,7 @@ mod exec;
 mod existing_deployment;
 mod grace_period;
 mod hooks;
+mod hung_leader;
 mod images;
 mod injection;
 mod install;

@@ -138,6 +138,10 @@ pub enum PodCondition {
     NotReady,
     /// The Services send no requests to the pod although its containers look ready: its kubelet has stopped reporting.
     KubeletSilent,
+    /// The pod cannot be read, and was not ready when it last could.
+    WasNotReady,
+    /// The pod has never been read, so nothing shows that its application runs.
+    NeverRead,
 }
 
 /// Whether another pod could act as leader even while this candidate holds the lock, such as a pod with another lock.

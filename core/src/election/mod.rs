@@ -36,7 +36,7 @@ pub use force_release::{BlockingLock, ForcedWrite, RenewalWatch, WatchVerdict, w
 pub use heartbeat::{
     Dismissal, Fitness, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, NamedDeputy, Offer, Peer, Ping, StandbyMessage,
 };
-pub use leadership::SILENT_KUBELET_TIMEOUT;
+pub use leadership::{SERVED_TIME_MIN, SILENT_KUBELET_TIMEOUT, UNREADY_TIMEOUT};
 pub use not_leading::NotLeading;
 pub use notice::{ClaimResult, Notice, RenewalFailure};
 pub use pod_conflict::{ConflictCause, PodConflict};

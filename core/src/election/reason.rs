@@ -47,6 +47,10 @@ pub enum Reason {
     AppUnhealthy,
     /// Its pod is not ready because the kubelet is silent, and a standby is ready.
     KubeletSilent,
+    /// Its pod has served in this term but is no longer ready, and a standby is ready.
+    PodNotReady,
+    /// It has never been able to read its pod, and a standby is ready.
+    PodUnread,
     /// Its pod is a Job's, and another pod can lead.
     JobPod,
     /// No process of its application does the leader's work, and a standby has one that waits. Or its command
@@ -72,7 +76,14 @@ impl Reason {
     pub const fn is_planned(self) -> bool {
         matches!(
             self,
-            Self::Stopped | Self::Resigned | Self::Outranked | Self::KubeletSilent | Self::JobPod | Self::NoWorker
+            Self::Stopped
+                | Self::Resigned
+                | Self::Outranked
+                | Self::KubeletSilent
+                | Self::PodNotReady
+                | Self::PodUnread
+                | Self::JobPod
+                | Self::NoWorker
         )
     }
 }

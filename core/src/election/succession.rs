@@ -1,5 +1,5 @@
 //! A handover to a named candidate, the *successor*. An operator names it, or `--prefer-after` does, or a leader whose
-//! kubelet is silent, whose pod is a Job's, or that has no worker.
+//! pod cannot serve or is a Job's, or that has no worker.
 //!
 //! The leader first makes sure that the successor can lead. Then it stands down as usual, and its release names the
 //! successor. The other candidates let that one claim first. None of this affects safety: the store still lets only one

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, Operation};
 use bellwether_core::election::{
-    Event, LockCheck, NotLeading, PodCondition, PublicState, Readiness, Reason, SILENT_KUBELET_TIMEOUT, Settings,
+    Event, LockCheck, NotLeading, PodCondition, PublicState, Readiness, Reason, SERVED_TIME_MIN,
+    SILENT_KUBELET_TIMEOUT, Settings, UNREADY_TIMEOUT,
 };
 use bellwether_core::ids::{Identity, PodRevision, Priority};
+use bellwether_core::workers::{Worker, WorkerReport};
 
 use crate::scene::{
     CLAIM_DELAY_MAX, CandidateTest, ME, MILLI, RIVAL, RIVAL_LEASE, T, bare, candidate_lease, candidate_name,
@@ -101,11 +103,123 @@ fn in_a_line_that_no_read_shows_completely_an_heir_that_is_not_ready_waits() {
 }
 
 #[test]
-fn a_leader_that_is_not_ready_stays_although_a_standby_is() {
+fn a_leader_that_has_never_been_ready_stays_although_a_standby_is() {
     let mut scene = with(PodCondition::NotReady).leader();
     register(&mut scene, 1, Readiness::Ready);
     scene.live(Duration::from_mins(5));
     assert_eq!((scene.leads(), scene.transitions()), (true, vec![]));
+}
+
+/// A leader in etcd reads the line once a second while it seeks a successor.
+const SEARCH_TIME: Duration = Duration::from_secs(1);
+
+/// A leader whose pod has been ready for this long, and now is not. One standby is ready.
+fn unready_after(served: Duration) -> CandidateTest {
+    let mut scene = with(PodCondition::Ready).leader();
+    register(&mut scene, 1, Readiness::Ready);
+    scene.live(served);
+    scene.event(Event::PodCondition(PodCondition::NotReady));
+    scene
+}
+
+#[track_caller]
+fn hands_over_after(scene: &mut CandidateTest, wait: Duration, reason: Reason) {
+    let before = scene.transitions().len();
+    scene.live(wait - MILLI);
+    assert!(scene.leads());
+    scene.live(SEARCH_TIME + MILLI);
+    assert_eq!(scene.transitions().get(before), Some(&(PublicState::StandingDown, reason)));
+}
+
+#[test]
+fn a_leader_that_has_become_unready_waits_and_then_hands_over() {
+    hands_over_after(&mut unready_after(SERVED_TIME_MIN), UNREADY_TIMEOUT, Reason::PodNotReady);
+}
+
+#[test]
+fn only_the_time_of_this_term_counts_as_served_but_all_of_it() {
+    let mut scene = with(PodCondition::Ready).heir();
+    scene.live(SERVED_TIME_MIN * 2);
+    scene.rival_dies();
+    scene.answer_all();
+    register(&mut scene, 1, Readiness::Ready);
+    scene.live(SERVED_TIME_MIN - SEARCH_TIME);
+    scene.event(Event::PodCondition(PodCondition::NotReady));
+    scene.live(Duration::from_mins(5));
+    assert!(scene.leads());
+    scene.event(Event::PodCondition(PodCondition::Ready));
+    scene.live(SEARCH_TIME);
+    scene.event(Event::PodCondition(PodCondition::NotReady));
+    hands_over_after(&mut scene, UNREADY_TIMEOUT, Reason::PodNotReady);
+}
+
+#[test]
+fn an_unready_leader_stays_unless_one_standby_is_ready_for_the_whole_wait() {
+    let mut scene = unready_after(SERVED_TIME_MIN);
+    register(&mut scene, 2, Readiness::NotReady);
+    for (ready, other) in [(2, 1), (1, 2), (2, 1)] {
+        scene.live(UNREADY_TIMEOUT - SEARCH_TIME * 2);
+        amend(&mut scene, ready, Readiness::Ready);
+        amend(&mut scene, other, Readiness::Unknown);
+    }
+    hands_over_after(&mut scene, UNREADY_TIMEOUT, Reason::PodNotReady);
+}
+
+#[test]
+fn an_unready_leader_stays_while_it_cannot_read_its_pod() {
+    let mut scene = unready_after(SERVED_TIME_MIN);
+    scene.live(UNREADY_TIMEOUT - MILLI);
+    scene.event(Event::PodCondition(PodCondition::WasNotReady));
+    scene.live(Duration::from_mins(5));
+    scene.event(Event::PodCondition(PodCondition::NotReady));
+    hands_over_after(&mut scene, UNREADY_TIMEOUT, Reason::PodNotReady);
+}
+
+#[test]
+fn an_unready_leader_stays_while_its_pod_is_being_deleted() {
+    let mut scene = unready_after(SERVED_TIME_MIN);
+    scene.live(UNREADY_TIMEOUT - MILLI);
+    scene.event(Event::PodDeleted { deadline: scene.now().boot.after(Duration::from_mins(10)) });
+    scene.live(Duration::from_mins(5));
+    assert_eq!((scene.leads(), scene.transitions()), (true, vec![]));
+}
+
+#[test]
+fn an_unready_leader_with_a_worker_hands_over_only_to_a_standby_with_one() {
+    let mut scene = unready_after(SERVED_TIME_MIN);
+    scene.event(Event::Worker(WorkerReport { worker: Worker::Present, uses_long_polls: true }));
+    scene.live(Duration::from_mins(5));
+    scene.rival_registers_with(&candidate_name(2), candidate_lease(2), |record| {
+        (record.readiness, record.has_worker) = (Readiness::Ready, true);
+    });
+    hands_over_after(&mut scene, UNREADY_TIMEOUT, Reason::PodNotReady);
+}
+
+#[test]
+fn the_wait_of_an_unready_leader_doubles_until_a_term_has_served_for_long() {
+    let mut scene = unready_after(SERVED_TIME_MIN);
+    for (factor, served_next) in [(1, 1), (2, 1), (4, 1), (8, 1), (16, 1), (16, 10), (1, 1), (2, 1)] {
+        hands_over_after(&mut scene, UNREADY_TIMEOUT * factor, Reason::PodNotReady);
+        // The successor never claims the lock, so this candidate gets it back.
+        scene.settle_answers();
+        scene.live(T);
+        assert!(scene.leads());
+        scene.event(Event::PodCondition(PodCondition::Ready));
+        scene.live(Duration::from_mins(served_next));
+        scene.event(Event::PodCondition(PodCondition::NotReady));
+    }
+}
+
+#[test]
+fn a_candidate_that_has_never_read_its_pod_ranks_as_unready_and_leads_until_a_standby_is_ready() {
+    let mut scene = with(PodCondition::NeverRead).leader();
+    assert_eq!(key(&scene, ME).readiness(), Readiness::NotReady);
+    // This is what the others say in an outage of the API server.
+    register(&mut scene, 1, Readiness::Unknown);
+    register(&mut scene, 2, Readiness::NotReady);
+    scene.live(Duration::from_mins(5));
+    amend(&mut scene, 1, Readiness::Ready);
+    hands_over_after(&mut scene, UNREADY_TIMEOUT, Reason::PodUnread);
 }
 
 #[test]

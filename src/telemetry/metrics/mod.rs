@@ -381,6 +381,8 @@ const fn states_after(reason: Reason) -> &'static [PublicState] {
         | Reason::Resigned
         | Reason::Outranked
         | Reason::KubeletSilent
+        | Reason::PodNotReady
+        | Reason::PodUnread
         | Reason::JobPod
         | Reason::NoWorker
         | Reason::PodDeleted

@@ -88,6 +88,8 @@ fn why_lost(reason: Reason) -> &'static str {
         | Reason::Outranked
         | Reason::AppUnhealthy
         | Reason::KubeletSilent
+        | Reason::PodNotReady
+        | Reason::PodUnread
         | Reason::JobPod
         | Reason::NoWorker
         | Reason::PodDeleted
@@ -105,6 +107,8 @@ fn why_given_up(reason: Reason) -> &'static str {
         Reason::AppUnhealthy => ", because the application is not healthy",
         Reason::Outranked => ", because a candidate with a higher --priority has been ready for --prefer-after",
         Reason::KubeletSilent => ", because its kubelet is silent, so its pod is not ready, and another pod is",
+        Reason::PodNotReady => ", because its pod is no longer ready, and another pod is",
+        Reason::PodUnread => ", because it has never been able to read its pod, and another pod is ready",
         Reason::JobPod => ", because its pod is a Job's, and another pod can lead",
         Reason::NoWorker => {
             ", because no process of its application does the leader's work, and another replica can take over"
@@ -157,6 +161,8 @@ const fn next_of_standby(from: PublicState, reason: Reason) -> &'static str {
             | Reason::Inherited
             | Reason::Outranked
             | Reason::KubeletSilent
+            | Reason::PodNotReady
+            | Reason::PodUnread
             | Reason::JobPod
             | Reason::NoWorker
             | Reason::WorkFinished

@@ -19,6 +19,8 @@ pub enum Check {
     UnreadyPods,
     /// The leader's kubelet stops.
     SilentKubelet,
+    /// The leader's pod becomes unready, or was never read.
+    UnreadyLeader,
     /// The leader's pod turns out to be a Job's.
     JobPods,
     /// The choice of the deputy.

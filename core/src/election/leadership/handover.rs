@@ -37,9 +37,13 @@ pub(super) struct Proposal {
 
 #[derive(Clone, Copy, Debug)]
 enum Cause {
-    Request { request: u64, cooldown: Duration },
+    Request {
+        request: u64,
+        cooldown: Duration,
+    },
     Priority,
-    KubeletSilent,
+    /// This candidate's pod cannot serve, for this reason.
+    Pod(Reason),
     JobPod,
     NoWorker,
     CommandFailing,
@@ -94,6 +98,7 @@ impl Leadership {
 
     pub(in crate::election) fn on_new_leader(&mut self, now: ClockReading, leader: &Identity, out: &mut Outbox) {
         self.worker.on_new_leader(now.boot);
+        self.service.on_new_leader(now.boot, self.lead().is_some());
         self.command.note_turn_of(leader);
         if let Some(preference) = &mut self.preference {
             preference.on_new_leader(now.boot, leader, self.worker.longest_wait_of_others(), out);
@@ -105,7 +110,11 @@ impl Leadership {
             // The lock cannot tell a drain from a lead, but no further handover may begin.
             standbys.clear();
         }
-        self.service.on_standbys(&standbys);
+        // A pod that is not ready may still do the leader's work. That of a silent kubelet is about to be evicted.
+        let reason = self.reason_to_seek_ready_pod();
+        let needs_worker = self.worker.needs_worker_in_successor() && reason != Some(Reason::KubeletSilent);
+        let fits = |standby: &&Standby| reason.is_some() && (standby.has_worker || !needs_worker);
+        self.service.on_standbys(now.boot, standbys.iter().filter(fits));
         self.worker.on_standbys(&standbys);
         self.command.on_standbys(&standbys);
         if let Some(job_pod) = &mut self.job_pod {
@@ -139,13 +148,14 @@ impl Leadership {
             if let Some(job_pod) = &mut self.job_pod {
                 job_pod.on_refused(&to, &why);
             }
-            self.service.pause_handover(now.boot);
+            self.service.on_refused(now.boot, &to);
             self.worker.pause_handover(now.boot);
             self.command.on_refused(now.boot, &to);
             return out.report(Notice::NotHandingOver { to, why });
         }
         let is_due = self.preference.as_ref().is_some_and(|it| it.due(now.boot).any(|standby| *standby == to));
         let is_no_job = self.job_handover().is_some_and(|(other, _)| *other == to);
+        let pod_reason = self.reason_to_seek_ready_pod().filter(|_| self.service.is_due(now.boot, &to));
         let (cooldown, reason) = match (cause, &mut self.preference) {
             (Cause::Request { cooldown, .. }, _) => (cooldown, Reason::Resigned),
             // The check may have shown that the standby was restarted meanwhile.
@@ -153,8 +163,9 @@ impl Leadership {
                 preference.on_handover(to.clone());
                 (Duration::ZERO, Reason::Outranked)
             }
-            (Cause::KubeletSilent, _) if self.service.handover().is_some_and(|(ready, _)| *ready == to) => {
-                (Duration::ZERO, Reason::KubeletSilent)
+            (Cause::Pod(reason), _) if pod_reason == Some(reason) => {
+                self.service.on_handover();
+                (Duration::ZERO, reason)
             }
             (Cause::JobPod, _) if is_no_job => (Duration::ZERO, Reason::JobPod),
             (Cause::NoWorker, _) if self.worker.successor() == Some(&to) => {
@@ -166,7 +177,7 @@ impl Leadership {
                 self.command.on_handover(now.boot);
                 (Duration::ZERO, Reason::NoWorker)
             }
-            (Cause::Priority | Cause::KubeletSilent | Cause::JobPod | Cause::NoWorker | Cause::CommandFailing, _) => {
+            (Cause::Priority | Cause::Pod(_) | Cause::JobPod | Cause::NoWorker | Cause::CommandFailing, _) => {
                 return;
             }
         };
@@ -207,7 +218,7 @@ impl Leadership {
     }
 
     fn due_handover(&self, now: ClockReading) -> Option<(&Identity, Cause)> {
-        let ready = self.service.handover().filter(|(_, at)| now.boot >= *at).map(|(to, _)| (to, Cause::KubeletSilent));
+        let ready = self.service.successor(now.boot).zip(self.reason_to_seek_ready_pod().map(Cause::Pod));
         let no_job = self.job_handover().filter(|(_, at)| now.boot >= *at).map(|(to, _)| (to, Cause::JobPod));
         let working = || Some((self.worker.successor()?, Cause::NoWorker));
         let any = || Some((self.command.successor()?, Cause::CommandFailing));
@@ -223,8 +234,9 @@ impl Leadership {
         match &self.handover {
             Handover::None => {
                 let preferred = self.preference.as_ref().and_then(Preference::deadline);
-                let for_pods = self.service.handover().into_iter().chain(self.job_handover()).map(|(_, at)| at);
-                preferred.into_iter().chain(for_pods).min().filter(|_| self.lead().is_some())
+                let ready = self.reason_to_seek_ready_pod().and_then(|_| self.service.deadline());
+                let no_job = self.job_handover().map(|(_, at)| at);
+                [preferred, ready, no_job].into_iter().flatten().min().filter(|_| self.lead().is_some())
             }
             Handover::Checking(proposal) => Some(proposal.deadline),
             Handover::Decided(_) => None,

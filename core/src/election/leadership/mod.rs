@@ -12,6 +12,7 @@ mod job_pod;
 mod label;
 mod pod;
 mod preference;
+mod service;
 mod state;
 mod step_down;
 mod work;
@@ -41,9 +42,10 @@ use handover::Handover;
 use hook::HookFailures;
 use job_pod::JobPod;
 use label::PodLabel;
-pub use pod::SILENT_KUBELET_TIMEOUT;
-use pod::{Deletion, Service};
+use pod::Deletion;
 use preference::Preference;
+use service::Service;
+pub use service::{SERVED_TIME_MIN, SILENT_KUBELET_TIMEOUT, UNREADY_TIMEOUT};
 use state::{CandidateState, Goal, StandingDown, StepDownPhase};
 use work::WorkState;
 use worker::WorkerWatch;
@@ -110,7 +112,7 @@ impl Leadership {
             has_owners: false,
             application: AppStatus::of(settings.application),
             application_cause: None,
-            service: Service::Reported(Readiness::Unknown),
+            service: Service::new(),
             job_pod: settings.is_of_job.then(JobPod::default),
             deletion: Deletion::None,
             ends_by: None,
@@ -144,8 +146,7 @@ impl Leadership {
         // `responses_valid_until`, which is only an upper bound.
         let responses_are_valid = self.may_have_valid_responses() && !matches!(task, LockTask::Release { .. });
         let is_of_job = self.is_of_job();
-        let seeks_successor =
-            is_of_job || self.preference.is_some() || matches!(self.service, Service::KubeletSilent { .. });
+        let seeks_successor = is_of_job || self.preference.is_some() || self.reason_to_seek_ready_pod().is_some();
         let search = if seeks_successor { StandbySearch::Active } else { self.worker.search() };
         DesiredState {
             task,
@@ -208,6 +209,7 @@ impl Leadership {
             LockUpdate::CoolDownEnded => self.cool_down = None,
             LockUpdate::Acquired { term, deadlines, reason } => {
                 self.cool_down = None;
+                self.service.on_term_began(now.boot);
                 self.deadlines = Some(deadlines);
                 self.transition(reason, out, |state| state.lead(term));
             }

@@ -1,65 +1,13 @@
 //! What the pods mean for leadership: the condition and the deletion of this candidate's pod, and pods with another lock.
-//!
-//! A failed readiness probe ends no term. Otherwise an application that is not ready while it recovers as leader would
-//! pass the lock on for ever.
 
-use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::Leadership;
 use crate::election::event::{LockCheck, PodCondition};
 use crate::election::outbox::Outbox;
-use crate::election::readiness::Readiness;
 use crate::election::reason::Reason;
-use crate::election::succession::{SUCCESSOR_CHECK_TIMEOUT, Standby};
-use crate::ids::Identity;
 use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant};
-
-/// How long a leader stays although its kubelet is silent. If a control plane loses all its kubelets, it marks their
-/// pods one after another. After this time the standbys have said that they are not ready either.
-pub const SILENT_KUBELET_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// Whether the pod can serve.
-#[derive(Clone, Debug)]
-pub(super) enum Service {
-    /// The kubelet reports, or nothing else is known.
-    Reported(Readiness),
-    /// The kubelet is silent. From `hand_over_at` on, a leader hands over to `successor`, which says that it is ready.
-    KubeletSilent { hand_over_at: Instant, successor: Option<Identity> },
-}
-
-impl Service {
-    pub(super) const fn readiness(&self) -> Readiness {
-        match self {
-            Self::Reported(readiness) => *readiness,
-            Self::KubeletSilent { .. } => Readiness::NotReady,
-        }
-    }
-
-    pub(super) fn on_standbys(&mut self, standbys: &[Standby]) {
-        let Self::KubeletSilent { successor, .. } = self else { return };
-        let is_ready =
-            |standby: &&Standby| standby.readiness == Readiness::Ready || Sabotage::HandoverToUnready.is_on();
-        let best = standbys.iter().filter(is_ready).min_by_key(|standby| Reverse(standby.priority));
-        *successor = best.map(|standby| standby.identity.clone());
-    }
-
-    /// The standby to hand over to, and when.
-    pub(super) const fn handover(&self) -> Option<(&Identity, Instant)> {
-        match self {
-            Self::KubeletSilent { hand_over_at, successor: Some(successor) } => Some((successor, *hand_over_at)),
-            Self::KubeletSilent { successor: None, .. } | Self::Reported(_) => None,
-        }
-    }
-
-    /// A handover was refused. In the pause, the lock drops a standby that has died from its list.
-    pub(super) fn pause_handover(&mut self, now: Instant) {
-        if let Self::KubeletSilent { hand_over_at, .. } = self {
-            *hand_over_at = now.after(SUCCESSOR_CHECK_TIMEOUT).max(*hand_over_at);
-        }
-    }
-}
 
 /// Whether the pod is being deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,18 +21,12 @@ pub(super) enum Deletion {
 
 impl Leadership {
     pub(in crate::election) fn on_pod_condition(&mut self, now: ClockReading, condition: PodCondition) {
-        self.service = match (condition, &self.service) {
-            (PodCondition::Unknown, _) => Service::Reported(Readiness::Unknown),
-            (PodCondition::Ready, _) => Service::Reported(Readiness::Ready),
-            (PodCondition::NotReady, _) => Service::Reported(Readiness::NotReady),
-            (PodCondition::KubeletSilent, _) if Sabotage::NoKubeletCheck.is_on() => {
-                Service::Reported(Readiness::NotReady)
-            }
-            (PodCondition::KubeletSilent, Service::KubeletSilent { .. }) => return,
-            (PodCondition::KubeletSilent, Service::Reported(_)) => {
-                Service::KubeletSilent { hand_over_at: now.boot.after(SILENT_KUBELET_TIMEOUT), successor: None }
-            }
-        };
+        self.service.on_condition(now.boot, condition);
+    }
+
+    /// Why this candidate, if it leads, seeks a successor whose pod is ready.
+    pub(super) fn reason_to_seek_ready_pod(&self) -> Option<Reason> {
+        self.service.reason_to_leave(self.ends_by.is_some())
     }
 
     pub(in crate::election) fn on_pod_deleted(&mut self, deadline: Instant) {

@@ -62,6 +62,8 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Etcd, Core(Sabotage::AddressOfEarlierLeader), Successors, 0..200),
     trial(Etcd, Core(Sabotage::NoReadyOrder), Successors, 0..200),
     trial(Etcd, Core(Sabotage::NoJobCheck), Successors, 0..200),
+    trial(Etcd, Core(Sabotage::NoUnreadyHandover), Successors, 0..200),
+    trial(Etcd, Core(Sabotage::NoServedTime), Successors, 0..1000),
     trial(Etcd, Core(Sabotage::HandoverToUnready), Successors, 0..200),
     trial(Etcd, Core(Sabotage::NoWorkerCheck), Successors, 0..200),
     trial(Etcd, Core(Sabotage::NoWorkerBackoff), Successors, 0..200),
@@ -124,6 +126,7 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Lease, Core(Sabotage::NoWorkerCheck), Successors, 0..200),
     trial(Lease, Core(Sabotage::HandoverToIdle), Successors, 0..200),
     trial(Lease, Core(Sabotage::NoKubeletCheck), Successors, 0..200),
+    trial(Lease, Core(Sabotage::NoUnreadyHandover), Successors, 0..200),
     trial(Lease, Core(Sabotage::HandoverToUnready), Successors, 0..200),
     trial(Lease, Core(Sabotage::PromiseAlone), Deputies, 0..400),
     trial(Lease, Core(Sabotage::PromiseFromAnswer), Deputies, 0..400),
@@ -315,9 +318,10 @@ impl FailedRun {
             (_, Some(Core(Sabotage::NoStoreTest))) => &["a_silent_leader_is_replaced_in_time"],
             (_, Some(Core(Sabotage::NoRenewalWatch))) => &["a_live_leader_is_not_released"],
             (_, Some(Core(Sabotage::NoJobCheck))) => &["a_job_leads_only_while_no_other_pod_can"],
-            (_, Some(Core(Sabotage::NoKubeletCheck | Sabotage::HandoverToUnready))) => {
-                &["a_silent_kubelet_costs_a_term_only_for_a_ready_pod"]
+            (_, Some(Core(Sabotage::NoKubeletCheck | Sabotage::NoUnreadyHandover | Sabotage::HandoverToUnready))) => {
+                &["a_pod_that_cannot_serve_costs_a_term_only_for_a_ready_pod"]
             }
+            (_, Some(Core(Sabotage::NoServedTime))) => &["an_unready_leader_has_served_and_waited"],
             (_, Some(Core(Sabotage::NoDeletionCheck | Sabotage::NoLockCheck))) => {
                 &["a_deleted_pod_begins_no_term", "no_pod_leads_when_it_must_not"]
             }

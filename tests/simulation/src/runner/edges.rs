@@ -96,6 +96,10 @@ pub const EDGES: [Edge; 51] = [
     edge(StandingDown, Standby, Reason::Outranked, &[Successors], "finish_release, for a higher priority"),
     edge(Leading, StandingDown, Reason::KubeletSilent, &[Successors], "on_successor_checked, for a ready pod"),
     edge(StandingDown, Standby, Reason::KubeletSilent, &[Successors], "finish_release, for a ready pod"),
+    edge(Leading, StandingDown, Reason::PodNotReady, &[Successors], "on_successor_checked, for a ready pod"),
+    edge(StandingDown, Standby, Reason::PodNotReady, &[Successors], "finish_release, for a ready pod"),
+    edge(Leading, StandingDown, Reason::PodUnread, &[Successors], "on_successor_checked, for a ready pod"),
+    edge(StandingDown, Standby, Reason::PodUnread, &[Successors], "finish_release, for a ready pod"),
     edge(Leading, StandingDown, Reason::JobPod, &[Successors], "on_successor_checked, for a pod that is no Job's"),
     edge(StandingDown, Standby, Reason::JobPod, &[Successors], "finish_release, for that pod"),
     edge(Leading, StandingDown, Reason::NoWorker, &[Successors], "on_successor_checked, for a standby with a worker"),
@@ -123,7 +127,13 @@ impl Edge {
         lock != Lock::Queue
             || !matches!(
                 self.key.2,
-                Reason::Inherited | Reason::Superseded | Reason::Outranked | Reason::KubeletSilent | Reason::NoWorker
+                Reason::Inherited
+                    | Reason::Superseded
+                    | Reason::Outranked
+                    | Reason::KubeletSilent
+                    | Reason::PodNotReady
+                    | Reason::PodUnread
+                    | Reason::NoWorker
             )
     }
 }

@@ -110,7 +110,7 @@ fn add(sum: &mut RunTally, one: &RunTally) {
 fn is_due(check: Check, lock: Lock, profile: FaultProfile) -> bool {
     match check {
         Check::WritesAtRest | Check::NamedSuccessor | Check::JobPods => profile == FaultProfile::Successors,
-        Check::DeadSuccessor | Check::LostWorker | Check::UnreadyPods | Check::SilentKubelet => {
+        Check::DeadSuccessor | Check::LostWorker | Check::UnreadyPods | Check::SilentKubelet | Check::UnreadyLeader => {
             profile == FaultProfile::Successors && lock != Lock::Queue
         }
         Check::NamedDeputy

@@ -79,6 +79,7 @@ struct Member {
     /// `None` while its process knows of a worker.
     without_worker_since: Option<Instant>,
     handovers_for_work: u32,
+    handovers_as_unready: u32,
 }
 
 /// An operator asks the leader to hand over.
@@ -327,6 +328,11 @@ impl<S: Store> World<S> {
                 me.handovers_for_work += 1;
                 let since = me.without_worker_since.zip(me.leads_since).map(|(without, leads)| without.max(leads));
                 self.record_result(rules::a_leader_waits_for_its_worker(node, since.map(|since| now.since(since))));
+            }
+            Notice::Transition { from: PublicState::Leading, reason: Reason::PodNotReady, .. } => {
+                members[node].handovers_as_unready += 1;
+                let since = members[node].leads_since.expect("it has led");
+                self.record_result(rules::an_unready_leader_has_served_and_waited(node, now.since(since)));
             }
             Notice::PreferenceDelayed { wait, .. } => *longest_wait = (*longest_wait).max(*wait),
             Notice::HandingOver(to) => {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, LockCheck, PodCondition, SILENT_KUBELET_TIMEOUT, STANDBYS_MAX};
+use bellwether_core::election::{
+    Event, LockCheck, PodCondition, SERVED_TIME_MIN, SILENT_KUBELET_TIMEOUT, STANDBYS_MAX, UNREADY_TIMEOUT,
+};
 
 use super::{ENTRY_TTLS_MAX, HANDOVER_TIME_MAX, SETTLING_TIME, rules};
 use crate::clock::nanos;
@@ -87,7 +89,7 @@ impl<S: Store> World<S> {
         self.after(ready, WorldEvent::Tells { node, life, event: READY });
     }
 
-    /// Without other faults: some standbys are not ready, and then the leader stops, or its kubelet does.
+    /// Without other faults: some standbys are not ready, and then the leader stops, or its pod cannot serve.
     pub(super) fn play_calm_pods(&mut self) {
         if !self.succession().has_pods || self.excuses_queue() || self.excuses_twins() {
             return;
@@ -98,31 +100,55 @@ impl<S: Store> World<S> {
         let standbys: Vec<usize> =
             (0..self.nodes.len()).filter(|it| *it != leader && self.nodes[*it].can_lead()).collect();
         self.run_for(SETTLING_TIME, |_| false);
-        let is_silent = self.succession().random.coin();
-        self.note(format!("the pods are {conditions:?}; the kubelet of {leader} is silent: {is_silent}"));
+        let faults = [PodCondition::KubeletSilent, PodCondition::NotReady, PodCondition::NeverRead];
+        let random = &mut self.succession().random;
+        let fault = random.coin().then(|| faults[random.below(faults.len())]);
+        self.note(format!("the pods are {conditions:?}; that of {leader} becomes {fault:?}"));
         let mut most = HANDOVER_TIME_MAX;
-        if is_silent {
-            self.notify_process(leader, Event::PodCondition(PodCondition::KubeletSilent));
+        if let Some(fault) = fault {
             let ttl = self.nodes.iter().map(|node| node.timings.lease_ttl()).max().unwrap_or_default();
-            most += SILENT_KUBELET_TIMEOUT + ttl * ENTRY_TTLS_MAX;
+            let doublings = self.succession().members[leader].handovers_as_unready;
+            most += SILENT_KUBELET_TIMEOUT.max(UNREADY_TIMEOUT * (1 << doublings)) + ttl * ENTRY_TTLS_MAX;
+            if fault == PodCondition::NotReady {
+                self.serve_and_outlast_an_outage(leader, most);
+            }
+            self.notify_process(leader, Event::PodCondition(fault));
         } else {
             self.strike(leader, MachineFault::Terminate { rest: most * 2 });
         }
         self.run_for(most, |world| world.leader().is_some_and(|next| next != leader));
         let next = self.leader().filter(|next| *next != leader).map(|next| conditions[next]);
         let offered: Vec<PodCondition> = standbys.iter().map(|node| conditions[*node]).collect();
-        if !is_silent {
+        let Some(fault) = fault else {
             self.tally.count_check(Check::UnreadyPods);
             return self.record_result(rules::a_ready_pod_leads_next(&offered, next));
-        }
-        self.tally.count_check(Check::SilentKubelet);
+        };
+        self.tally.count_check(if fault == PodCondition::KubeletSilent {
+            Check::SilentKubelet
+        } else {
+            Check::UnreadyLeader
+        });
         let has_stayed = self.nodes[leader].answers(self.now) == term;
-        let verdict = rules::a_silent_kubelet_costs_a_term_only_for_a_ready_pod(&offered, next, has_stayed);
+        let verdict = rules::a_pod_that_cannot_serve_costs_a_term_only_for_a_ready_pod(&offered, next, has_stayed);
         let unknown = offered.iter().filter(|condition| **condition == PodCondition::Unknown).count();
         let may_be_hidden = unknown >= STANDBYS_MAX && self.store.shared_record().is_some();
         if !self.tally.excuse_if(verdict.is_err() && has_stayed && may_be_hidden, Excuse::FullList) {
             self.record_result(verdict);
         }
+    }
+
+    /// The leader's pod serves, becomes unready, and then cannot be read for this time.
+    fn serve_and_outlast_an_outage(&mut self, leader: usize, outage: Duration) {
+        let term = self.nodes[leader].answers(self.now);
+        self.notify_process(leader, READY);
+        // A clock may be a tenth slow.
+        self.run_for(SERVED_TIME_MIN * 6 / 5, |_| false);
+        self.notify_process(leader, Event::PodCondition(PodCondition::NotReady));
+        self.run_for(UNREADY_TIMEOUT / 2, |_| false);
+        self.notify_process(leader, Event::PodCondition(PodCondition::WasNotReady));
+        self.run_for(outage, |_| false);
+        let after = self.nodes[leader].answers(self.now);
+        self.record_result(rules::an_outage_of_the_api_server_ends_no_term(leader, term, after));
     }
 
     /// Without other faults: the leader's pod turns out to be a Job's, and so do most others.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{PodCondition, PublicState, View};
+use bellwether_core::election::{PodCondition, PublicState, SERVED_TIME_MIN, UNREADY_TIMEOUT, View};
 use bellwether_core::ids::{Address, Identity, Priority, Term};
 use bellwether_core::time::Instant;
 use bellwether_core::workers::WORKER_TIMEOUT;
@@ -108,8 +108,8 @@ pub(super) fn a_job_leads_only_while_no_other_pod_can(
     check("a_job_leads_only_while_no_other_pod_can", if has_other { !job_leads } else { has_stayed }, what)
 }
 
-/// If a control plane loses all its kubelets, no pod is ready, and a handover would only cost a term.
-pub(super) fn a_silent_kubelet_costs_a_term_only_for_a_ready_pod(
+/// If a control plane loses all its kubelets, or all applications their database, a handover would only cost a term.
+pub(super) fn a_pod_that_cannot_serve_costs_a_term_only_for_a_ready_pod(
     offered: &[PodCondition],
     next: Option<PodCondition>,
     has_stayed: bool,
@@ -119,7 +119,23 @@ pub(super) fn a_silent_kubelet_costs_a_term_only_for_a_ready_pod(
         Some(next) => next == PodCondition::Ready,
     };
     let what = || format!("the standbys were {offered:?}, the next leader is {next:?}, same term: {has_stayed}");
-    check("a_silent_kubelet_costs_a_term_only_for_a_ready_pod", is_right, what)
+    check("a_pod_that_cannot_serve_costs_a_term_only_for_a_ready_pod", is_right, what)
+}
+
+/// An application that is not ready while it recovers as leader would otherwise pass the lock on for ever.
+pub(super) fn an_unready_leader_has_served_and_waited(node: usize, led: Duration) -> InvariantResult {
+    let what = || format!("{node} hands over after {led:?}");
+    check("an_unready_leader_has_served_and_waited", led >= SERVED_TIME_MIN + UNREADY_TIMEOUT, what)
+}
+
+/// The pod may have become ready again long ago.
+pub(super) fn an_outage_of_the_api_server_ends_no_term(
+    node: usize,
+    before: Option<Term>,
+    after: Option<Term>,
+) -> InvariantResult {
+    let what = || format!("{node} led {before:?}, and now {after:?}");
+    check("an_outage_of_the_api_server_ends_no_term", before == after, what)
 }
 
 /// Its application is ending, and would hold the lock without doing any work. It may only resume a term.
