@@ -1949,6 +1949,13 @@ components:
             been a worker. `command_failing` means that this replica leads, and the command of `bellwether exec` keeps failing.
             `hook_failing` means that its `--on-lead` hook has not succeeded since its last failure.
           enum: [present, returned, failed, cancelled, vanished, command_failing, hook_failing]
+        pod_fault:
+          description: >-
+            Present while this sidecar leads, but no Kubernetes Service sends requests to its pod. With `not_ready`, the pod is not ready
+            (known only with `--app-health pod`). With the other values, the pod has lacked the leader's label for 40 seconds, because the
+            API server refuses the patch (`label_refused`), because the pod's annotation has a higher term (`higher_term`), or for another
+            cause (`label_missing`).
+          enum: [not_ready, label_missing, label_refused, higher_term]
         deputy: &deputy
           type: object
           description: >-

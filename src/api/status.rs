@@ -53,6 +53,9 @@ pub struct StatusBody {
     /// Missing until an owner has shown that the application has workers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worker: Option<String>,
+    /// Left out unless this sidecar leads, and no Service sends requests to its pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pod_fault: Option<String>,
     /// Left out without `--failover-time`. Only the leader says that there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deputy: Option<DeputyBody>,
@@ -67,6 +70,7 @@ impl StatusBody {
             deputy: (view.deputy.is_some() || (view.lead.is_some() && info.timings.promise().is_some()))
                 .then(|| DeputyBody::of(view.deputy.as_ref())),
             worker: view.worker.name().map(str::to_owned),
+            pod_fault: view.pod_fault.map(|fault| fault.as_str().to_owned()),
             blocked: view.ability.blocked().map(NotLeading::sentence),
             lock: info.record.as_ref().map(|&(lock, _)| lock.to_owned()),
             record: info.record.as_ref().map(|(_, place)| place.clone()),

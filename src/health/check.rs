@@ -6,6 +6,7 @@ use super::containers::{ContainerRuns, HealthRules, PodJudgement, judge};
 use super::prober::Prober;
 use super::{AppHealthConfig, PodHealthConfig};
 use crate::clock;
+use crate::election::PodCondition;
 use crate::pod::{KubernetesReport, PodStateWatcher, PodUpdate};
 use crate::stores::contract::{Findings, Topic};
 
@@ -14,20 +15,29 @@ pub async fn check_application(config: Option<&AppHealthConfig>) -> Findings {
     let mut found = Findings::default();
     let Some(config) = config else { return found };
     let result = match config {
-        AppHealthConfig::Probed(probe) => Prober::new(probe).probe().await.map_err(|failure| {
-            let fix = if failure.is_not_running() { "start the application" } else { "repair the application" };
-            format!("{failure}, so this replica does not lead; {fix}, or correct --app-health")
-        }),
+        AppHealthConfig::Probed(probe) => {
+            Prober::new(probe).probe().await.map(|()| PodCondition::Unknown).map_err(|failure| {
+                let fix = if failure.is_not_running() { "start the application" } else { "repair the application" };
+                format!("{failure}, so this replica does not lead; {fix}, or correct --app-health")
+            })
+        }
         AppHealthConfig::Pod(pod) => judge_pod(pod).await,
     };
     match result {
-        Ok(()) => found.pass(Topic::Health, format!("{config}: the application is healthy")),
+        Ok(PodCondition::Unknown | PodCondition::Ready | PodCondition::NeverRead) => {
+            found.pass(Topic::Health, format!("{config}: the application is healthy"));
+        }
+        Ok(PodCondition::NotReady | PodCondition::WasNotReady | PodCondition::KubeletSilent) => found.warn(
+            Topic::Health,
+            format!("{config}: the containers run, but the pod is not ready; see kubectl describe pod"),
+        ),
         Err(why) => found.fail(Topic::Health, format!("{config}: {why}")),
     }
     found
 }
 
-async fn judge_pod(config: &PodHealthConfig) -> Result<(), String> {
+/// Returns the pod's condition if the application is healthy.
+async fn judge_pod(config: &PodHealthConfig) -> Result<PodCondition, String> {
     let (sender, mut updates) = mpsc::channel(1);
     let mut watcher = PodStateWatcher::new(config.pod.clone(), sender);
     let first = async {
@@ -51,7 +61,7 @@ async fn judge_pod(config: &PodHealthConfig) -> Result<(), String> {
     }
     match judge(&pod, &runs, &rules, now) {
         // A container that runs is undecided only because it was restarted at some time.
-        PodJudgement::Healthy | PodJudgement::Undecided(_) => Ok(()),
+        PodJudgement::Healthy | PodJudgement::Undecided(_) => Ok(pod.condition),
         PodJudgement::NotStarted(cause) | PodJudgement::Unhealthy(cause) => {
             Err(format!("{cause}, so this replica does not lead; see kubectl describe pod {}", config.pod.name))
         }

@@ -4,6 +4,7 @@
 mod config;
 mod error;
 mod locks;
+mod pod_reports;
 mod rollout_gate;
 mod start;
 pub mod state_dir;
@@ -32,7 +33,7 @@ use crate::health::{AppHealthReport, AppProbes, CommandProbes, StopReason};
 use crate::heartbeat::Heartbeat;
 use crate::ids::OpId;
 use crate::leader_port::{LeaderPort, Observer};
-use crate::pod::{KubernetesReport, PodLabel, PodLife};
+use crate::pod::{KubernetesReport, PodLabel};
 use crate::signals::{Signal, Signals};
 use crate::stores::contract::LockReport;
 use crate::survey::Suspicion;
@@ -62,6 +63,8 @@ struct Process {
     election: Election,
     heartbeat: Option<Heartbeat>,
     pod_label: PodLabel,
+    /// The name of the pod, if it is labelled.
+    own_pod: Option<String>,
     work: Work,
     /// Whether the sidecar runs a command or hooks.
     has_work: bool,
@@ -247,24 +250,12 @@ impl Process {
     }
 
     fn handle_report(&mut self, now: Instant, report: KubernetesReport) -> Turn {
-        if let KubernetesReport::Life(PodLife { grace_period, is_of_job }) = report {
-            // A forced deletion has a grace period of zero, and the kubelet decides how long the containers still run.
-            let ends_by = grace_period.filter(|time| !time.is_zero()).map(|time| now.after(time));
-            return Turn::Event(Event::PodLife { ends_by, is_of_job });
-        }
-        if let KubernetesReport::LabelSet(id) = report {
-            return Turn::Event(Event::LabelSet { id });
-        }
         self.metrics.observe_api_server(&report);
         self.reporter.report_api_server(&report);
         if let Some(note) = report.warning() {
             self.pod_label.warn(note);
         }
-        if let KubernetesReport::LockChecked(check) = report {
-            Turn::Event(Event::LockChecked(check))
-        } else {
-            Turn::Other
-        }
+        pod_reports::event_of(report, now, self.own_pod.as_deref()).map_or(Turn::Other, Turn::Event)
     }
 
     /// Logs the pending notices, after yielding so that this turn's requests to the store go first: a log line takes as

@@ -84,6 +84,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         election,
         heartbeat: heartbeat.map(|((port, key), refusals)| Heartbeat::start(port, key, refusals)),
         pod_label,
+        own_pod: if let PodLabelConfig::On(label) = &config.pod_label { Some(label.pod.name.clone()) } else { None },
         work,
         has_work: config.work.is_some(),
         orphans: OrphanReaper::new(clock::now().boot),

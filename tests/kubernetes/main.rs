@@ -6,6 +6,7 @@ mod check;
 mod claims;
 mod conflicts;
 mod deletion_cost;
+mod diagnosis;
 mod events;
 mod fixture;
 mod former_leaders;

@@ -3,7 +3,7 @@
 //! `check`, `status`, the rollout gate, the Warning events and the metrics take their answers from here. Each adds only
 //! its delay and its words, so that none of them says "fine" where another does not. The election never acts on this.
 
-use strum::IntoStaticStr;
+use strum::{IntoStaticStr, VariantArray};
 
 use super::not_leading::NotLeading;
 use crate::workers::{Worker, WorkerLoss};
@@ -83,11 +83,55 @@ impl Ability {
     }
 }
 
+/// Why no Service sends requests to the leader's pod. Only the leader knows this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum PodFault {
+    /// The pod is not ready.
+    NotReady,
+    /// The pod lacks the leader's label, for another cause than the two below.
+    LabelMissing,
+    /// The pod lacks the label, because the API server refuses the patch.
+    LabelRefused,
+    /// The pod lacks the label, because its annotation has a higher term than the leader's.
+    HigherTerm,
+}
+
+impl PodFault {
+    /// The inverse of the name in `/status`. A name of a later version still means that no request reaches the pod.
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        Self::VARIANTS.iter().copied().find(|fault| <&str>::from(fault) == name).unwrap_or(Self::NotReady)
+    }
+
+    const fn sentence(self) -> &'static str {
+        match self {
+            Self::NotReady => {
+                "the leader's pod is not ready, so Services send it no requests; see kubectl describe pod, and if the \
+                 application hangs, move the lock with bellwether resign"
+            }
+            Self::LabelMissing => {
+                "the leader's pod lacks the leader's label, so a Service that selects the label has no endpoint; the \
+                 sidecar's log has the cause and the fix, such as an API server that it cannot reach"
+            }
+            Self::LabelRefused => {
+                "the leader's pod lacks the leader's label, because the API server refuses the patch; apply the Role and \
+                 the admission policies that belong to this pod's settings"
+            }
+            Self::HigherTerm => {
+                "the leader's pod lacks the leader's label, because its term annotation (epoch/term) is higher than the \
+                 leader's term, as when pods are restored beside an empty store; give all pods an --epoch above the one in \
+                 that annotation (election.epoch in the charts)"
+            }
+        }
+    }
+}
+
 /// What a source knows about the leader. A source is a sidecar, or a read of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderEvidence {
-    /// The source itself leads, so it also knows its worker.
-    Itself(Worker),
+    /// The source itself leads, so it also knows its worker and its pod.
+    Itself(Worker, Option<PodFault>),
     /// The source stands down, and its work may still be finishing.
     Draining,
     /// A read of the store has shown that the holder renews its lock.
@@ -119,11 +163,7 @@ impl WorkStatus {
     #[must_use]
     pub const fn of(leader: LeaderEvidence) -> Self {
         match leader {
-            // Most applications name no owner. A worker that has returned may be a loop that sleeps between its runs.
-            LeaderEvidence::Itself(Worker::Unknown | Worker::Present | Worker::Returned) | LeaderEvidence::Renewing => {
-                Self::Running
-            }
-            LeaderEvidence::Itself(Worker::Lost(loss)) => Self::Stopped(match loss {
+            LeaderEvidence::Itself(Worker::Lost(loss), _) => Self::Stopped(match loss {
                 WorkerLoss::Failed | WorkerLoss::Cancelled | WorkerLoss::Vanished => {
                     "nobody does the leader's work: the last worker has ended; see the application's log"
                 }
@@ -134,6 +174,10 @@ impl WorkStatus {
                     "nobody does the leader's work: the on-lead hook has failed, and is being tried again; see its output"
                 }
             }),
+            LeaderEvidence::Itself(_, Some(fault)) => Self::Stopped(fault.sentence()),
+            // Most applications name no owner. A worker that has returned may be a loop that sleeps between its runs.
+            LeaderEvidence::Itself(Worker::Unknown | Worker::Present | Worker::Returned, None)
+            | LeaderEvidence::Renewing => Self::Running,
             LeaderEvidence::Silent => Self::Stopped("the holder of the lock has stopped renewing it"),
             LeaderEvidence::Nobody => Self::Stopped("nobody leads"),
             LeaderEvidence::Draining => Self::Unknown("the leader is standing down"),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::diagnosis::PodFault;
 use super::etcd::{EtcdEvent, Finding};
 use super::heartbeat::HeartbeatEvent;
 use super::pod_conflict::PodConflict;
@@ -32,6 +33,8 @@ pub enum Event {
         /// The id from `Effect::SetLabel`.
         id: OpId,
     },
+    /// The pod does not show the requested role, because of this fault. `LabelSet` tells of its end.
+    LabelFailed(PodFault),
     /// The hook `--on-lead` has succeeded.
     HookSucceeded,
     /// The work has failed (a hook failed), so another candidate should lead.
@@ -68,6 +71,9 @@ pub enum Event {
     },
     /// The condition of this candidate's pod has changed.
     PodCondition(PodCondition),
+    /// Whether this candidate's pod is ready, if that is known. Unlike `PodCondition`, this is only for the diagnosis, and
+    /// comes also if the condition does not count for the election.
+    PodReady(Option<bool>),
     /// This candidate's pod is being deleted, so the candidate must not begin another term.
     PodDeleted {
         /// When the pod's containers must have ended.

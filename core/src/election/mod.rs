@@ -28,7 +28,7 @@ mod view;
 
 pub use candidate::Candidate;
 pub use deputy::{CALLERS_MAX, PING_INTERVAL};
-pub use diagnosis::{Ability, LeaderEvidence, WorkStatus};
+pub use diagnosis::{Ability, LeaderEvidence, PodFault, WorkStatus};
 pub use effect::{Effect, LabelUpdate, Role};
 pub use etcd_lock::{Rank, drop_second_keys, order_of_claims};
 pub use event::{AppHealth, CommandState, Event, LockCheck, PodCondition};
@@ -36,7 +36,7 @@ pub use force_release::{BlockingLock, ForcedWrite, RenewalWatch, WatchVerdict, w
 pub use heartbeat::{
     Dismissal, Fitness, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, NamedDeputy, Offer, Peer, Ping, StandbyMessage,
 };
-pub use leadership::{SERVED_TIME_MIN, SILENT_KUBELET_TIMEOUT, UNREADY_TIMEOUT};
+pub use leadership::{LABEL_TIMEOUT, SERVED_TIME_MIN, SILENT_KUBELET_TIMEOUT, UNREADY_TIMEOUT};
 pub use not_leading::NotLeading;
 pub use notice::{ClaimResult, Notice, RenewalFailure};
 pub use pod_conflict::{ConflictCause, PodConflict};

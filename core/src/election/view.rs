@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantArray};
 
-use super::diagnosis::{Ability, LeaderEvidence, WorkStatus};
+use super::diagnosis::{Ability, LeaderEvidence, PodFault, WorkStatus};
 use super::etcd::{Alarms, CallErrorKind, CandidateKey, CandidateRecord, Operation, Unsupported};
 use super::heartbeat::{NamedDeputy, Peer};
 use super::not_leading::NotLeading;
@@ -48,6 +48,8 @@ pub struct View {
     pub since: WallTime,
     /// Whether this replica has a worker.
     pub worker: Worker,
+    /// Why no Service sends requests to this candidate's pod. Present only while the candidate leads.
+    pub pod_fault: Option<PodFault>,
     /// Whether the lock's store responds.
     pub contact: StoreContact,
     /// Why this candidate does not lead; `None` while it does.
@@ -120,6 +122,7 @@ impl View {
             epoch,
             since,
             worker: Worker::Unknown,
+            pod_fault: None,
             contact: StoreContact::Connecting,
             not_leading: Some(NotLeading::Starting),
             ability: Ability::Waits(NotLeading::Starting),
@@ -149,7 +152,7 @@ impl View {
             || self.second_lock.is_some()
             || self.not_leading == Some(NotLeading::IdentityTaken);
         WorkStatus::of(match (&self.lead, &self.leader) {
-            (Some(_), _) => LeaderEvidence::Itself(self.worker),
+            (Some(_), _) => LeaderEvidence::Itself(self.worker, self.pod_fault),
             (None, Some(_)) => LeaderEvidence::Unchecked,
             (None, None) if self.draining.is_some() => LeaderEvidence::Draining,
             (None, None) if may_miss_leader => LeaderEvidence::Unseen,
@@ -178,6 +181,7 @@ impl View {
             ends_by: _,
             is_of_job: _,
             worker: _,
+            pod_fault: _,
             ability: _,
             second_lock: _,
             candidates: _,

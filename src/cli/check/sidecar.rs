@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::api::HttpListen;
 use crate::cli::ask::ask;
-use crate::election::{LeaderEvidence, WorkStatus};
+use crate::election::{LeaderEvidence, PodFault, WorkStatus};
 use crate::health::HostPort;
 use crate::settings::ApiAddress;
 use crate::sidecar::Config;
@@ -27,6 +27,7 @@ pub(super) struct SidecarAtAddress {
     name: String,
     not_leading: Option<String>,
     worker: Option<String>,
+    pod_fault: Option<String>,
     blocked: Option<String>,
 }
 
@@ -52,7 +53,7 @@ impl SidecarAtAddress {
     pub(super) fn report(&self, its_own: bool, found: &mut Findings) {
         let verdict = if its_own { Verdict::Failed } else { Verdict::Warning };
         let worker = Worker::named(self.worker.as_deref());
-        let own_work = WorkStatus::of(LeaderEvidence::Itself(worker));
+        let own_work = WorkStatus::of(LeaderEvidence::Itself(worker, self.pod_fault.as_deref().map(PodFault::named)));
         match (&self.blocked, &self.not_leading, own_work.reason()) {
             // Its reason would repeat the failure.
             _ if found.has_failed() => {}

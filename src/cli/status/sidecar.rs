@@ -11,7 +11,7 @@ use super::roles::{ListState, with_roles};
 use super::{jobs, locks};
 use crate::api::{EndpointBody, LeaderBody, StatusBody, StoredStatusBody};
 use crate::cli::ask::{AskError, ask};
-use crate::election::{LeaderEvidence, NotLeading, WorkStatus};
+use crate::election::{LeaderEvidence, NotLeading, PodFault, WorkStatus};
 use crate::input::shell_word;
 use crate::named::Named as _;
 use crate::settings::{ApiAddress, SidecarQuery};
@@ -98,7 +98,10 @@ fn evidence(body: &StatusBody, of_other: LeaderEvidence) -> LeaderEvidence {
         "" if body.summary.contact().is_some_and(|contact| contact != "connected") => LeaderEvidence::Unseen,
         "" if body.not_leading_reason.as_deref() == Some(NotLeading::IdentityTaken.as_str()) => LeaderEvidence::Unseen,
         "" => LeaderEvidence::Nobody,
-        name if name == identity && state == "leading" => LeaderEvidence::Itself(Worker::named(body.worker.as_deref())),
+        name if name == identity && state == "leading" => LeaderEvidence::Itself(
+            Worker::named(body.worker.as_deref()),
+            body.pod_fault.as_deref().map(PodFault::named),
+        ),
         _ => of_other,
     }
 }
@@ -228,12 +231,12 @@ fn notes(body: &StatusBody, line: ListState<'_>, evidence: LeaderEvidence) -> Ve
         (LeaderEvidence::Draining, _) => {
             Some(format!("{} keeps the lock until its work has stopped, within --drain-timeout", body.summary.identity))
         }
-        (LeaderEvidence::Itself(Worker::Returned), Some(standby)) => Some(format!(
+        (LeaderEvidence::Itself(Worker::Returned, None), Some(standby)) => Some(format!(
             "the leader's work has returned, and a worker waits on a standby; if the work will not begin again here, move it \
              with: bellwether resign --to {}",
             shell_word(&standby.identity)
         )),
-        (LeaderEvidence::Itself(_) | LeaderEvidence::Unchecked, _) => WorkStatus::of(evidence).reason().map(str::to_owned),
+        (LeaderEvidence::Itself(..) | LeaderEvidence::Unchecked, _) => WorkStatus::of(evidence).reason().map(str::to_owned),
         // The line of the leader says it.
         (LeaderEvidence::Renewing | LeaderEvidence::Silent | LeaderEvidence::Nobody | LeaderEvidence::Unseen, _) => None,
     });

@@ -22,7 +22,9 @@ use prometheus::{
 use strum::{VariantArray as _, VariantNames as _};
 
 use crate::election::etcd::{CallErrorKind, Operation};
-use crate::election::{ClaimResult, NotLeading, Notice, PublicState, Reason, RenewalFailure, View, WorkStatus};
+use crate::election::{
+    ClaimResult, LeaderEvidence, NotLeading, Notice, PublicState, Reason, RenewalFailure, View, WorkStatus,
+};
 use crate::named::Named as _;
 use crate::pod::KubernetesReport;
 use crate::time::ClockReading;
@@ -340,7 +342,9 @@ impl ViewGauges {
         let leads = view.leads(now);
         let expired = view.lead.is_some() && !leads;
         self.leading.set(i64::from(leads));
-        self.without_worker.set(i64::from(leads && view.work() != WorkStatus::Running));
+        // The faults of the leader's pod have their own gauges and alerts.
+        let of_worker = WorkStatus::of(LeaderEvidence::Itself(view.worker, None));
+        self.without_worker.set(i64::from(leads && of_worker != WorkStatus::Running));
         self.blocked.set(i64::from(view.ability.blocked().is_some()));
         self.pod_of_job.set(i64::from(view.is_of_job));
         self.master_status.with_label_values(&[&self.election]).set(if leads { 1.0 } else { 0.0 });

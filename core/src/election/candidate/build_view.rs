@@ -53,6 +53,7 @@ impl Candidate {
             epoch: self.settings.epoch,
             since,
             worker: self.leadership.worker(),
+            pod_fault: self.leadership.pod_fault(),
             contact: self.lock.contact(),
             ability: not_leading.clone().map_or(Ability::Able, |nearest| self.ability(now, nearest)),
             not_leading,

@@ -63,6 +63,7 @@ impl Candidate {
         match event {
             Event::ResponsesExpired { id } => self.leadership.on_responses_expired(id),
             Event::LabelSet { id } => self.leadership.on_label_set(id),
+            Event::LabelFailed(fault) => self.leadership.on_label_failed(now, fault),
             Event::Stop => self.on_stop(now),
             Event::Resign { cooldown } => self.leadership.on_resign(now, cooldown, Reason::Resigned, out),
             Event::HandOver { request, to, cooldown } => self.leadership.on_hand_over(now, request, to, cooldown),
@@ -77,6 +78,7 @@ impl Candidate {
             Event::OwnerAsked => self.leadership.on_owner_asked(),
             Event::PodLife { ends_by, is_of_job } => self.leadership.on_pod_life(ends_by, is_of_job),
             Event::PodCondition(condition) => self.leadership.on_pod_condition(now, condition),
+            Event::PodReady(is_ready) => self.leadership.on_pod_ready(is_ready),
             Event::PodDeleted { deadline } => self.leadership.on_pod_deleted(deadline),
             Event::LockChecked(check) => self.leadership.on_lock_checked(check),
             Event::AppExit => self.leadership.on_application_exit(),

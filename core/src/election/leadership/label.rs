@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::Leadership;
 use super::state::{CandidateState, StepDownPhase};
+use crate::election::diagnosis::PodFault;
 use crate::election::effect::{Effect, LabelUpdate, Role};
 use crate::election::outbox::Outbox;
 use crate::election::settings::Participation;
@@ -16,6 +17,9 @@ use crate::time::{ClockReading, Instant};
 /// The longest time that a release waits for the pod to lose the leader's label. The wait is short because the API
 /// server may be unreachable, and because the next leader also removes the old label.
 const LABEL_REMOVAL_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a leader may lack its label before the diagnosis fails. An API server restarts within this time, and a patch
+/// that was refused is repeated.
+pub const LABEL_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The role that was last requested for the pod's label.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +27,36 @@ pub(super) struct PodLabel {
     role: Option<Role>,
     /// The id of the unconfirmed update that removes the leader's label, and until when a release may wait for it.
     removal: Option<(OpId, Instant)>,
+    /// Present while `role` is the leader's: the id of that update, and what has become of it.
+    of_leader: Option<(OpId, LeaderLabel)>,
+}
+
+/// Whether the leader's pod has its label. An outage of the API server changes no label, so it changes nothing here.
+#[derive(Clone, Copy, Debug)]
+enum LeaderLabel {
+    Set,
+    /// The label is missing, which counts as a fault from this instant on.
+    Awaited(PodFault, Instant),
+    Overdue(PodFault),
+}
+
+impl PodLabel {
+    pub(super) fn advance(&mut self, now: Instant) {
+        if let Some((_, label)) = &mut self.of_leader
+            && let LeaderLabel::Awaited(fault, deadline) = *label
+            && now >= deadline
+        {
+            *label = LeaderLabel::Overdue(fault);
+        }
+    }
+
+    pub(super) const fn deadline(&self) -> Option<Instant> {
+        if let Some((_, LeaderLabel::Awaited(_, deadline))) = self.of_leader { Some(deadline) } else { None }
+    }
+
+    pub(super) const fn fault(&self) -> Option<PodFault> {
+        if let Some((_, LeaderLabel::Overdue(fault))) = self.of_leader { Some(fault) } else { None }
+    }
 }
 
 impl Leadership {
@@ -47,6 +81,8 @@ impl Leadership {
             // If the removal of the leader's label is not confirmed yet, the release now waits for this update instead.
             Role::Unknown | Role::Follower => self.label.removal.map(|(_, deadline)| (id, deadline)),
         };
+        self.label.of_leader = matches!(role, Role::Leader { .. })
+            .then(|| (id, LeaderLabel::Awaited(PodFault::LabelMissing, now.boot.after(LABEL_TIMEOUT))));
         self.label.role = Some(role.clone());
         out.push(Effect::SetLabel(LabelUpdate { id, role }));
     }
@@ -74,7 +110,20 @@ impl Leadership {
         deadline.filter(|_| !Sabotage::NoLabelWait.is_on())
     }
 
+    pub(in crate::election) fn on_label_failed(&mut self, now: ClockReading, fault: PodFault) {
+        if let Some((_, label)) = &mut self.label.of_leader {
+            *label = match *label {
+                LeaderLabel::Set => LeaderLabel::Awaited(fault, now.boot.after(LABEL_TIMEOUT)),
+                LeaderLabel::Awaited(_, deadline) => LeaderLabel::Awaited(fault, deadline),
+                LeaderLabel::Overdue(_) => LeaderLabel::Overdue(fault),
+            };
+        }
+    }
+
     pub(in crate::election) fn on_label_set(&mut self, confirmed: OpId) {
+        if let Some((_, label)) = self.label.of_leader.as_mut().filter(|(id, _)| *id == confirmed) {
+            *label = LeaderLabel::Set;
+        }
         if self.label.removal.is_none_or(|(id, _)| id != confirmed) {
             return;
         }

@@ -41,6 +41,7 @@ use drain::Drain;
 use handover::Handover;
 use hook::HookFailures;
 use job_pod::JobPod;
+pub use label::LABEL_TIMEOUT;
 use label::PodLabel;
 use pod::Deletion;
 use preference::Preference;
@@ -72,6 +73,8 @@ pub(super) struct Leadership {
     application: AppStatus,
     application_cause: Option<Arc<str>>,
     service: Service,
+    /// What the diagnosis says about the pod. No decision depends on it.
+    is_pod_ready: Option<bool>,
     /// Present if the pod belongs to a Kubernetes Job.
     job_pod: Option<JobPod>,
     deletion: Deletion,
@@ -113,6 +116,7 @@ impl Leadership {
             application: AppStatus::of(settings.application),
             application_cause: None,
             service: Service::new(),
+            is_pod_ready: None,
             job_pod: settings.is_of_job.then(JobPod::default),
             deletion: Deletion::None,
             ends_by: None,
@@ -297,6 +301,7 @@ impl Leadership {
         self.worker.advance(now.boot, self.lead().map(|lead| lead.term), out);
         self.command.advance(now.boot, self.lead().is_some(), out);
         self.hook.advance(now.boot, self.lead().is_some());
+        self.label.advance(now.boot);
         self.advance_handover(now, out);
         self.advance_step_down(now);
         self.end_drain_if_done();
@@ -312,7 +317,7 @@ impl Leadership {
         let timers = [leadership_or_responses, cool_down, self.inherited_responses_until, self.step_down_deadline()];
         let others =
             [self.handover_deadline(), self.deletion_deadline(), self.worker.deadline(), self.command.deadline()];
-        timers.into_iter().chain(others).flatten().chain(self.hook.paused_until()).min()
+        timers.into_iter().chain(others).flatten().chain(self.hook.paused_until()).chain(self.label.deadline()).min()
     }
 
     pub(super) const fn public_state(&self) -> PublicState {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Leadership;
+use crate::election::diagnosis::PodFault;
 use crate::election::event::{LockCheck, PodCondition};
 use crate::election::outbox::Outbox;
 use crate::election::reason::Reason;
@@ -22,6 +23,16 @@ pub(super) enum Deletion {
 impl Leadership {
     pub(in crate::election) fn on_pod_condition(&mut self, now: ClockReading, condition: PodCondition) {
         self.service.on_condition(now.boot, condition);
+    }
+
+    pub(in crate::election) const fn on_pod_ready(&mut self, is_ready: Option<bool>) {
+        self.is_pod_ready = is_ready;
+    }
+
+    /// A missing label comes first, because it needs a person.
+    pub(in crate::election) fn pod_fault(&self) -> Option<PodFault> {
+        self.lead()?;
+        self.label.fault().or((self.is_pod_ready == Some(false)).then_some(PodFault::NotReady))
     }
 
     /// Why this candidate, if it leads, seeks a successor whose pod is ready.

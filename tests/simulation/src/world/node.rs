@@ -428,6 +428,8 @@ impl NodeProcess {
             | Event::Finding(_)
             | Event::ClientsGone
             | Event::PodCondition(_)
+            | Event::PodReady(_)
+            | Event::LabelFailed(_)
             | Event::WorkFinished { .. }
             | Event::Etcd(_)
             | Event::ResponsesExpired { .. }
