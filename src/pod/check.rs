@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use super::events::EventRecorder;
+use super::events::{PendingEvent, event};
 use super::metadata::{LabelPlan, PodMetadata};
 use super::pods::{PodSearch, Pods, Selection};
 use super::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
-use crate::election::{ConflictCause, Participation, PodConflict, Role};
-use crate::ids::{Revision, Term};
+use crate::clock;
+use crate::election::{ConflictCause, Participation, PodConflict};
 use crate::stores::contract::{CheckRequest, Findings, Topic, Verdict};
 use crate::stores::kubernetes::{ApiFault, ApiOperation};
 
@@ -78,8 +78,6 @@ async fn try_label(
 }
 
 async fn try_event(pods: &mut Pods, own: &PodMetadata, request: &CheckRequest) -> Result<(), ApiFault> {
-    let (mut recorder, mut events) = EventRecorder::new(request.identity.clone());
-    recorder.record_role(&Role::Leader { term: Term { epoch: request.epoch, token: Revision(1) }, predecessor: None });
-    recorder.send_pending(own, pods.namespace());
-    pods.create_event(&events.try_recv().expect("a new leader records an event")).await
+    let pending_event = PendingEvent::normal(format!("{} became leader", request.identity), clock::now().wall, None);
+    pods.create_event(&event(&pending_event, &request.identity, own, pods.namespace())).await
 }

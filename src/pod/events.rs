@@ -1,27 +1,28 @@
 //! Events about the pod: its candidate became leader, stopped leading, or has a warning for an operator. Events may be
 //! lost, and never delay the label.
 
-use std::collections::VecDeque;
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use tokio::sync::{mpsc, watch};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::cost_keeper::LabelledPod;
 use super::metadata::PodMetadata;
 use super::pods::{Pods, Selection};
 use crate::clock;
-use crate::election::Role;
-use crate::ids::{Identity, Term};
-use crate::input::printable;
+use crate::ids::Identity;
+use crate::input::{check_pod_name, printable};
 use crate::stores::kubernetes::{ApiCode, micro_time};
 use crate::time::WallTime;
 
 /// How many events wait for the API server: enough for a few changes of leader during an outage. Later ones are
 /// dropped, because the log says more about such an outage.
-const WAITING_MAX: usize = 8;
+pub(super) const WAITING_MAX: usize = 8;
+/// How long the first event waits for the labeller to find the pod, which saves a request. That takes milliseconds.
+const LABELLER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often one event is tried. With a call every few seconds, this is enough for an outage of a minute or two.
 const TRIES_MAX: u32 = 60;
 /// The name of this program in events.
@@ -35,21 +36,30 @@ pub(crate) const NOTE_BYTES_MAX: usize = 1024;
 
 /// An event that is not sent yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct PendingEvent {
+pub struct PendingEvent {
     kind: &'static str,
     note: String,
     at: WallTime,
+    /// The note also says if the pod of this former leader is gone.
+    predecessor: Option<Identity>,
 }
 
 impl PendingEvent {
-    pub(super) fn warning(note: &str) -> Self {
-        Self { kind: "Warning", note: shorten(printable(note)), at: clock::now().wall }
+    /// An event about the start or the end of a term. Each event needs a time of its own, which is a part of its name.
+    #[must_use]
+    pub const fn normal(note: String, at: WallTime, predecessor: Option<Identity>) -> Self {
+        Self { kind: "Normal", note, at, predecessor }
+    }
+
+    pub(super) fn warning(note: String) -> Self {
+        Self { kind: "Warning", note, at: clock::now().wall, predecessor: None }
     }
 }
 
-/// Removes the middle of a note that is too long, because a warning begins with the fault and ends with the fix.
-fn shorten(mut note: String) -> String {
+/// Makes a note printable, and removes its middle if it is too long: a warning begins with the fault and ends with the fix.
+fn shorten(note: &str) -> String {
     const GAP: &str = " [...] ";
+    let mut note = printable(note);
     if note.len() > NOTE_BYTES_MAX {
         let kept = (NOTE_BYTES_MAX - GAP.len()) / 2;
         note.replace_range(note.floor_char_boundary(kept)..note.ceil_char_boundary(note.len() - kept), GAP);
@@ -57,82 +67,54 @@ fn shorten(mut note: String) -> String {
     note
 }
 
-/// Collects events until the pod is known.
-pub(super) struct EventRecorder {
+/// Creates events, one after the other, until the sender is dropped.
+pub(super) async fn post(
+    mut pods: Pods,
     identity: Identity,
-    leads: Option<Term>,
-    waiting: VecDeque<PendingEvent>,
-    sender: mpsc::Sender<Event>,
-}
-
-impl EventRecorder {
-    /// Also returns the receiver that [`post`] takes the events from.
-    pub(super) fn new(identity: Identity) -> (Self, mpsc::Receiver<Event>) {
-        let (sender, events) = mpsc::channel(WAITING_MAX);
-        (Self { identity, leads: None, waiting: VecDeque::new(), sender }, events)
-    }
-
-    /// Returns a sender for events that follow from no change of role, and the task that hands them to [`post`] once the
-    /// pod is known. The task runs until the sender is dropped.
-    pub(super) fn forwarder(
-        &self,
-        mut pods: Pods,
-        labelled: watch::Receiver<Option<LabelledPod>>,
-    ) -> (mpsc::Sender<PendingEvent>, impl Future<Output = ()> + use<>) {
-        let (sender, mut waiting) = mpsc::channel(WAITING_MAX);
-        let (identity, to_post) = (self.identity.clone(), self.sender.clone());
-        let task = async move {
-            let mut own = None;
-            while let Some(pending_event) = waiting.recv().await {
-                let (pod, namespace) = match &own {
-                    Some(known) => known,
-                    None => own.insert(own_pod(&mut pods, &labelled).await),
-                };
-                to_post.try_send(event(&pending_event, &identity, pod, namespace)).ok();
+    mut labelled: watch::Receiver<Option<LabelledPod>>,
+    mut waiting: mpsc::Receiver<PendingEvent>,
+) {
+    // The pod is remembered before an event needs it, because it cannot be read any more after a forced deletion.
+    let mut own = None;
+    loop {
+        let mut pending_event = tokio::select! {
+            biased;
+            Some(found) = labelled_pod(&mut labelled), if own.is_none() => {
+                own = Some(found);
+                continue;
             }
+            next = waiting.recv() => match next {
+                Some(pending_event) => pending_event,
+                None => return,
+            },
         };
-        (sender, task)
-    }
-
-    /// Adds an event if this role begins or ends a term. To be called for each published role, in order.
-    pub(super) fn record_role(&mut self, role: &Role) {
-        let leads = match role {
-            Role::Leader { term, .. } => Some(*term),
-            Role::Follower | Role::Unknown => None,
+        let (pod, namespace) = match &own {
+            Some(known) => known,
+            None => own.insert(own_pod(&mut pods, &mut labelled).await),
         };
-        let before = std::mem::replace(&mut self.leads, leads);
-        if before == leads {
-            return;
+        // The token of a pod ends with the pod, so after a forced deletion only the successor can tell of it.
+        if let Some(former) = pending_event.predecessor.take().filter(|_| identity.as_str() == pod.name)
+            && check_pod_name(former.as_str()).is_ok()
+            && let Ok(None) = pods.get(Selection::Others, former.as_str()).await
+        {
+            pending_event.note = format!("{}; the pod {former} no longer exists", pending_event.note);
         }
-        if before.is_some() {
-            self.add_event("stopped leading");
-        }
-        if leads.is_some() {
-            self.add_event("became leader");
-        }
-    }
-
-    fn add_event(&mut self, what: &str) {
-        if self.waiting.len() < WAITING_MAX {
-            let note = format!("{} {what}", self.identity);
-            self.waiting.push_back(PendingEvent { kind: "Normal", note, at: clock::now().wall });
-        }
-    }
-
-    /// Hands the collected events to [`post`], without waiting. Events that do not fit into the queue are dropped.
-    pub(super) fn send_pending(&mut self, pod: &PodMetadata, namespace: &str) {
-        for pending_event in self.waiting.drain(..) {
-            self.sender.try_send(event(&pending_event, &self.identity, pod, namespace)).ok();
-        }
+        create(&mut pods, &event(&pending_event, &identity, pod, namespace)).await;
     }
 }
 
-/// This sidecar's pod and its namespace. The labeller knows them only while the pod shows a role.
-async fn own_pod(pods: &mut Pods, labelled: &watch::Receiver<Option<LabelledPod>>) -> (PodMetadata, String) {
+/// The pod and its namespace, as soon as the pod shows a role. `None` if the labeller has ended before that.
+async fn labelled_pod(labelled: &mut watch::Receiver<Option<LabelledPod>>) -> Option<(PodMetadata, String)> {
+    let found = labelled.wait_for(Option::is_some).await.ok()?;
+    found.as_ref().map(|own| (own.pod.clone(), own.namespace.clone()))
+}
+
+/// This sidecar's pod and its namespace, also if the pod cannot be labelled.
+async fn own_pod(pods: &mut Pods, labelled: &mut watch::Receiver<Option<LabelledPod>>) -> (PodMetadata, String) {
     let mut backoff = pods.backoff();
     loop {
-        if let Some(own) = &*labelled.borrow() {
-            return (own.pod.clone(), own.namespace.clone());
+        if let Ok(Some(own)) = timeout(LABELLER_TIMEOUT, labelled_pod(labelled)).await {
+            return own;
         }
         match pods.list(Selection::Own).await {
             Ok(mut list) => {
@@ -143,17 +125,14 @@ async fn own_pod(pods: &mut Pods, labelled: &watch::Receiver<Option<LabelledPod>
     }
 }
 
-/// Creates events, one after the other, until the sender is dropped.
-pub(super) async fn post(mut pods: Pods, mut events: mpsc::Receiver<Event>) {
-    while let Some(event) = events.recv().await {
-        let mut backoff = pods.backoff();
-        for _ in 0..TRIES_MAX {
-            match pods.create_event(&event).await {
-                Ok(()) => break,
-                // Either an earlier try succeeded and its answer was lost, or no later try can succeed.
-                Err(fault) if is_final(fault.code) => break,
-                Err(fault) => sleep(backoff.after(&fault)).await,
-            }
+async fn create(pods: &mut Pods, event: &Event) {
+    let mut backoff = pods.backoff();
+    for _ in 0..TRIES_MAX {
+        match pods.create_event(event).await {
+            Ok(()) => break,
+            // Either an earlier try succeeded and its answer was lost, or no later try can succeed.
+            Err(fault) if is_final(fault.code) => break,
+            Err(fault) => sleep(backoff.after(&fault)).await,
         }
     }
 }
@@ -173,7 +152,7 @@ const fn is_final(code: ApiCode) -> bool {
     }
 }
 
-fn event(pending_event: &PendingEvent, identity: &Identity, pod: &PodMetadata, namespace: &str) -> Event {
+pub(super) fn event(pending_event: &PendingEvent, identity: &Identity, pod: &PodMetadata, namespace: &str) -> Event {
     let at = pending_event.at.unix_nanos();
     let instance = identity.as_str();
     let name = &pod.name[..pod.name.floor_char_boundary(NAME_BYTES_MAX)];
@@ -188,7 +167,7 @@ fn event(pending_event: &PendingEvent, identity: &Identity, pod: &PodMetadata, n
         },
         action: Some("Lead".into()),
         event_time: Some(micro_time(pending_event.at)),
-        note: Some(pending_event.note.clone()),
+        note: Some(shorten(&pending_event.note)),
         reason: Some("LeaderElection".into()),
         regarding: Some(ObjectReference {
             api_version: Some("v1".into()),
@@ -211,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_long_warning_keeps_its_fault_and_its_fix() {
-        let note = PendingEvent::warning(&format!("fault\n{}; fix", "€".repeat(NOTE_BYTES_MAX))).note;
+        let note = shorten(&format!("fault\n{}; fix", "€".repeat(NOTE_BYTES_MAX)));
         assert!(note.len() <= NOTE_BYTES_MAX && note.starts_with("fault\\n€") && note.ends_with("€; fix"), "{note}");
     }
 }

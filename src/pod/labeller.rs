@@ -15,7 +15,6 @@ use super::backoff::ApiBackoff;
 use super::changes::ObjectChange;
 use super::conflict_backoff::ConflictBackoff;
 use super::cost_keeper::LabelledPod;
-use super::events::EventRecorder;
 use super::metadata::{LabelPlan, OwnPodHistory, PodMetadata, UnconfirmedPatch};
 use super::others::OtherPods;
 use super::pods::{PatchFuture, Pods, Selection, TRIES_MAX, WatchState};
@@ -50,7 +49,6 @@ pub(super) async fn run(mut labeller: Labeller, mut wanted: UpdateReceiver) {
             () = labeller.maintain(&update) => {}
         }
     }
-    labeller.send_pending_events();
 }
 
 /// Returns the latest label update, and waits if there has been none. Returns `None` if there will never be one.
@@ -61,7 +59,6 @@ async fn next_update(wanted: &mut UpdateReceiver) -> Option<LabelUpdate> {
 pub(super) struct Labeller {
     pods: Pods,
     reports: ReportSender,
-    event_recorder: EventRecorder,
     to_cost_keeper: watch::Sender<Option<LabelledPod>>,
     backoff: ApiBackoff,
     /// Delays reopening a watch that could be opened but ended too soon to be useful.
@@ -113,7 +110,6 @@ impl Labeller {
     pub(super) fn new(
         pods: Pods,
         reports: ReportSender,
-        event_recorder: EventRecorder,
         to_cost_keeper: watch::Sender<Option<LabelledPod>>,
         to_lock_check: mpsc::Sender<PodMetadata>,
     ) -> Self {
@@ -122,7 +118,6 @@ impl Labeller {
             others: OtherPods::new(reports.clone(), to_lock_check),
             pods,
             reports,
-            event_recorder,
             to_cost_keeper,
             backoff,
             watch_backoff,
@@ -138,7 +133,6 @@ impl Labeller {
     }
 
     async fn begin(&mut self, update: &LabelUpdate) {
-        self.event_recorder.record_role(&update.role);
         if self.applied_role.as_ref() != Some(&update.role) {
             self.applied_role = None;
             self.to_cost_keeper.send_replace(None);
@@ -406,7 +400,6 @@ impl Labeller {
 
     async fn on_label_set(&mut self, update: &LabelUpdate) {
         self.applied_role = Some(update.role.clone());
-        self.send_pending_events();
         self.reports.send(KubernetesReport::LabelSet(update.id)).await;
         let led = match update.role {
             Role::Leader { term, .. } => Some(term),
@@ -419,13 +412,6 @@ impl Labeller {
         });
         if *self.to_cost_keeper.borrow() != labelled {
             self.to_cost_keeper.send_replace(labelled);
-        }
-    }
-
-    fn send_pending_events(&mut self) {
-        // A later pod of the same name belongs to another process.
-        if let Some(own) = self.own.as_ref().filter(|own| self.uid.as_ref() == Some(&own.pod.uid)) {
-            self.event_recorder.send_pending(&own.pod, self.pods.namespace());
         }
     }
 }

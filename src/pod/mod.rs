@@ -41,7 +41,7 @@ pub use self::config::{LabelConfig, LabelOffReason, Labels, OwnPod, PodLabelConf
 use crate::election::{LabelUpdate, Participation, View};
 use crate::ids::{Epoch, Identity};
 pub(crate) use events::NOTE_BYTES_MAX;
-use events::{EventRecorder, PendingEvent};
+pub use events::PendingEvent;
 use labeller::Labeller;
 use pods::Pods;
 pub(crate) use pods::is_pod_missing;
@@ -90,7 +90,7 @@ pub struct PodLabel(Option<LabelTasks>);
 #[derive(Debug)]
 struct LabelTasks {
     wanted: watch::Sender<Option<LabelUpdate>>,
-    warnings: mpsc::Sender<PendingEvent>,
+    events: mpsc::Sender<PendingEvent>,
     reports: mpsc::Receiver<KubernetesReport>,
     tasks: JoinSet<()>,
 }
@@ -112,6 +112,13 @@ impl PodLabel {
         }
     }
 
+    /// Records an event about the pod. Never waits, and drops the event if too many are waiting.
+    pub fn record(&self, event: PendingEvent) {
+        if let Some(running) = &self.0 {
+            running.events.try_send(event).ok();
+        }
+    }
+
     /// Records a Warning event about the pod. Never waits, and drops the event if too many are waiting.
     pub fn warn(&self, note: String) {
         self.warner()(note);
@@ -119,10 +126,10 @@ impl PodLabel {
 
     /// Returns [`Self::warn`] as a function for another task. Holding the function does not delay [`Self::finish`].
     pub fn warner(&self) -> impl Fn(String) + use<> {
-        let warnings = self.0.as_ref().map(|running| running.warnings.downgrade());
+        let warnings = self.0.as_ref().map(|running| running.events.downgrade());
         move |note| {
             if let Some(warnings) = warnings.as_ref().and_then(mpsc::WeakSender::upgrade) {
-                warnings.try_send(PendingEvent::warning(&note)).ok();
+                warnings.try_send(PendingEvent::warning(note)).ok();
             }
         }
     }
@@ -142,8 +149,8 @@ impl PodLabel {
 
     /// Ends the background tasks, and waits briefly for them to send the last label and the last Kubernetes event.
     pub async fn finish(self) {
-        let Some(LabelTasks { wanted, warnings, mut reports, mut tasks, .. }) = self.0 else { return };
-        drop((wanted, warnings));
+        let Some(LabelTasks { wanted, events, mut reports, mut tasks, .. }) = self.0 else { return };
+        drop((wanted, events));
         reports.close();
         timeout(FINISH_TIMEOUT, async { while tasks.join_next().await.is_some() {} }).await.ok();
     }
@@ -153,22 +160,17 @@ impl LabelTasks {
     fn start(config: &LabelConfig, me: CandidateInfo) -> Self {
         let (wanted, updates) = watch::channel(None);
         let (to_driver, reports) = ReportSender::new();
-        let (event_recorder, events) = EventRecorder::new(me.identity.clone());
+        let (events, waiting_events) = mpsc::channel(events::WAITING_MAX);
         let (to_cost_keeper, labelled) = watch::channel(None);
         let (to_lock_check, other_leaders) = mpsc::channel(1);
         let pods = || Pods::new(config.clone(), to_driver.clone());
         let mut tasks = JoinSet::new();
-        let (warnings, forwarder) = event_recorder.forwarder(pods(), labelled.clone());
-        tasks.spawn(forwarder);
-        tasks.spawn(labeller::run(
-            Labeller::new(pods(), to_driver.clone(), event_recorder, to_cost_keeper, to_lock_check),
-            updates,
-        ));
+        tasks.spawn(labeller::run(Labeller::new(pods(), to_driver.clone(), to_cost_keeper, to_lock_check), updates));
         tasks.spawn(cost_keeper::run(pods(), labelled.clone()));
-        tasks.spawn(events::post(pods(), events));
+        tasks.spawn(events::post(pods(), me.identity.clone(), labelled.clone(), waiting_events));
         if me.part == Participation::Candidate {
             tasks.spawn(lock_check::run(me, pods(), to_driver.clone(), labelled, other_leaders));
         }
-        Self { wanted, warnings, reports, tasks }
+        Self { wanted, events, reports, tasks }
     }
 }
