@@ -38,7 +38,7 @@ use crate::signals::{Signal, Signals};
 use crate::stores::contract::LockReport;
 use crate::survey::Suspicion;
 use crate::telemetry::metrics::Metrics;
-use crate::telemetry::report::{Reporter, warning_event};
+use crate::telemetry::report::{LeadEvents, Reporter, warning_event};
 use crate::time::{ClockReading, Instant};
 use crate::work::{OrphanReaper, Work};
 
@@ -78,6 +78,7 @@ struct Process {
     shared: Arc<Shared>,
     metrics: Arc<Metrics>,
     reporter: Reporter,
+    lead_events: LeadEvents,
     suspicion: Suspicion,
     /// Notices that are not in the log yet, with the time at which each happened.
     unlogged: Vec<(Notice, ClockReading)>,
@@ -207,6 +208,9 @@ impl Process {
                     self.locks.client.set_health(health == AppHealth::Healthy);
                     self.may_await_own_command = false;
                 }
+                if let Event::AppHealthCause(cause) = &event {
+                    self.lead_events.on_health_cause(cause.clone());
+                }
                 if let Event::AppHealthCause(Some(cause)) = &event
                     && std::mem::take(&mut self.may_await_own_command)
                 {
@@ -258,19 +262,28 @@ impl Process {
         pod_reports::event_of(report, now, self.own_pod.as_deref()).map_or(Turn::Other, Turn::Event)
     }
 
-    /// Logs the pending notices, after yielding so that this turn's requests to the store go first: a log line takes as
-    /// long as a request, and another candidate may be waiting for the lock. If `expired_at_once` is set, the next turn
-    /// may release the lock, so logging is postponed until after that turn.
+    /// Logs the pending notices and records their events, after yielding so that this turn's requests to the store go first:
+    /// a log line takes as long as a request, and another candidate may be waiting for the lock. If `expired_at_once` is
+    /// set, the next turn may release the lock, so logging is postponed until after that turn.
     async fn write_log(&mut self) {
-        if self.unlogged.is_empty() || self.expired_at_once.is_some() {
+        if self.expired_at_once.is_some() {
             return;
         }
-        tokio::task::yield_now().await;
+        if !self.unlogged.is_empty() {
+            tokio::task::yield_now().await;
+        }
+        let view = self.election.candidate().view();
         for (notice, at) in self.unlogged.drain(..) {
             self.reporter.report(&notice, at);
+            for event in self.lead_events.on_notice(&notice, clock::now(), view) {
+                self.pod_label.record(event);
+            }
             if let Some(note) = warning_event(&notice) {
                 self.pod_label.warn(note);
             }
+        }
+        if let Some(event) = self.lead_events.poll(clock::now().boot, view) {
+            self.pod_label.record(event);
         }
     }
 

@@ -31,7 +31,7 @@ use crate::pod::{CandidateInfo, PodLabel, PodLabelConfig};
 use crate::signals::{Signals, restore_default_sigchld};
 use crate::survey::{Obstacles, StoreReader, Suspicion, warn_of_long_waits, warn_of_missing_holder};
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
-use crate::telemetry::report::Reporter;
+use crate::telemetry::report::{LeadEvents, Reporter};
 use crate::work::{OrphanReaper, Work};
 
 /// Resignations that wait for the loop, which handles each in microseconds. Further ones are refused.
@@ -96,6 +96,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         shared,
         metrics,
         reporter: Reporter::to_stdout(me, &config.pod_label, config.runs_a_command()),
+        lead_events: LeadEvents::new(me.identity.clone()),
         unlogged: Vec::new(),
         signals,
         commands,

@@ -161,7 +161,8 @@ async fn the_permission_for_events_in_either_api_group_is_enough() -> Result<()>
         Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&pod, &store], 0)?.has("ok", "events", "")?;
         wait_for("the event", || Ok(!fixture.admin().events(&fixture.namespace)?.is_empty()))?;
         let event = fixture.admin().events(&fixture.namespace)?.remove(0);
-        ensure!(event["note"] == "web-0 became leader" && event["regarding"]["name"] == "web-0", "{event}");
+        let note = event["note"].as_str().unwrap_or_default();
+        ensure!(note.starts_with("web-0 became leader") && event["regarding"]["name"] == "web-0", "{event}");
         ensure!(fixture.errors("web-0", "event", "forbidden")? < 1.0);
         ensure!(complaints(fixture.sidecar("web-0")?, "event")?.is_empty());
     }

@@ -52,7 +52,7 @@ pub fn warning_event(notice: &Notice) -> Option<String> {
         .then(|| format!("{}; {}", end_sentence(former, *how), leaderless_sentence(*how, *time)))
 }
 
-fn end_sentence(leader: &KnownLeader, how: TermEnd) -> String {
+pub(super) fn end_sentence(leader: &KnownLeader, how: TermEnd) -> String {
     let name = printable(leader.identity.as_str());
     match how {
         TermEnd::Released => format!("{name} released its lock"),
@@ -66,7 +66,7 @@ fn end_sentence(leader: &KnownLeader, how: TermEnd) -> String {
     }
 }
 
-fn leaderless_sentence(how: TermEnd, time: Option<Leaderless>) -> String {
+pub(super) fn leaderless_sentence(how: TermEnd, time: Option<Leaderless>) -> String {
     let Some(Leaderless { min, max }) = time else { return "the time without a leader is unknown".into() };
     match (rounded(min), max.map(rounded)) {
         (min, None) => format!("nobody led for an unknown time, of which this sidecar saw the last {min}"),
@@ -78,7 +78,7 @@ fn leaderless_sentence(how: TermEnd, time: Option<Leaderless>) -> String {
     }
 }
 
-fn rounded(time: Duration) -> String {
+pub(super) fn rounded(time: Duration) -> String {
     match time.as_secs() {
         0 => format!("{}ms", time.as_millis()),
         1..60 => format!("{time:.1?}"),

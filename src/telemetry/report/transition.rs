@@ -18,7 +18,7 @@ pub(super) fn transition(from: PublicState, to: PublicState, reason: Reason, ter
         PublicState::Standby if lost => {
             // The lock does not show who has released it.
             let is_gone = from == PublicState::Jeopardy && matches!(reason, Reason::LockDeleted | Reason::LeaseLost);
-            let why = if is_gone && has_deputies { RELEASED_OR_EXPIRED } else { why_lost(reason) };
+            let why = if is_gone && has_deputies { RELEASED_OR_EXPIRED } else { why_ended(reason) };
             format!("no longer the leader: {why}; /leader answers 503; {}", next_of_standby(from, reason))
         }
         PublicState::Standby => format!("standby: {}", next_of_standby(from, reason)),
@@ -39,10 +39,11 @@ pub(super) fn transition(from: PublicState, to: PublicState, reason: Reason, ter
                 .to_owned()
         }
         PublicState::StandingDown if held => {
+            let was_told = matches!(reason, Reason::Resigned | Reason::Stopped);
+            let why = if was_told { String::new() } else { format!(", because {}", why_ended(reason)) };
             format!(
-                "standing down{}: /leader answers 503; the lock is released when all answers of 200 have expired and \
-                 the leader's work has ended",
-                why_given_up(reason)
+                "standing down{why}: /leader answers 503; the lock is released when all answers of 200 have expired and \
+                 the leader's work has ended"
             )
         }
         PublicState::StandingDown => "standing down: leaves the election, which it did not lead".to_owned(),
@@ -65,79 +66,42 @@ pub(super) fn drain_cut_short(reason: Reason) {
     );
 }
 
-/// Why a candidate that led, or was in jeopardy, lost its term, as a clause.
-fn why_lost(reason: Reason) -> &'static str {
+/// Why a candidate stopped leading, as a clause.
+pub(super) fn why_ended(reason: Reason) -> &'static str {
     match reason {
+        Reason::UntilPassed => {
+            "it could not renew its lock in time: the store did not respond, or this sidecar was paused"
+        }
+        Reason::StreamEnded => "it lost its connection to the store, and could not renew its lock in time",
+        Reason::PromiseEnded => "it could reach neither its deputy nor the store in time",
+        Reason::ClockJumped => "its clock has jumped, as after a pause of its machine",
         Reason::LockDeleted => "its lock is gone: it has expired, or another client has deleted it",
         Reason::LockOverwritten => "another client has overwritten the lock",
         Reason::LeaseLost => "its lease has expired",
-        Reason::StoreReset => "the store of the lock was wiped or restored",
-        Reason::SeveralClusters => "--etcd-endpoints names more than one cluster",
         Reason::Superseded => "another process with this identity has taken over its lease",
+        Reason::Resigned => "it was told to resign",
+        Reason::Stopped => "its sidecar was told to stop",
+        Reason::AppUnhealthy => "the application is not healthy",
+        Reason::Outranked => "a candidate with a higher --priority has been ready for --prefer-after",
+        Reason::KubeletSilent => "its kubelet is silent, so its pod is not ready, and another pod is",
+        Reason::PodNotReady => "its pod is no longer ready, and another pod is",
+        Reason::PodUnread => "it has never been able to read its pod, and another pod is ready",
+        Reason::JobPod => "its pod is a Job's, and another pod can lead",
+        Reason::NoWorker => "no process of its application does the leader's work, and another replica can take over",
+        Reason::PodDeleted => "its pod was deleted and should have ended by now",
+        Reason::OtherLock => "another pod may act without this lock",
+        Reason::WorkFailed => "a hook failed",
+        Reason::WorkFinished => "the command has ended",
+        Reason::OtherLayout => "the lock key is used with both --lock etcd and --lock queue",
+        Reason::StoreReset => "the store of the lock was wiped or restored",
+        Reason::SeveralClusters => "--etcd-endpoints names more than one etcd cluster",
+        // These end no term.
         Reason::Registered
         | Reason::NotEligible
         | Reason::Inherited
         | Reason::Claimed
         | Reason::Adopted
-        | Reason::Resumed
-        | Reason::UntilPassed
-        | Reason::PromiseEnded
-        | Reason::ClockJumped
-        | Reason::StreamEnded
-        | Reason::Resigned
-        | Reason::Outranked
-        | Reason::AppUnhealthy
-        | Reason::KubeletSilent
-        | Reason::PodNotReady
-        | Reason::PodUnread
-        | Reason::JobPod
-        | Reason::NoWorker
-        | Reason::PodDeleted
-        | Reason::OtherLock
-        | Reason::WorkFailed
-        | Reason::WorkFinished
-        | Reason::OtherLayout
-        | Reason::Stopped => reason.as_str(),
-    }
-}
-
-/// Why a leader gives up a term that it could keep, as the end of a clause.
-fn why_given_up(reason: Reason) -> &'static str {
-    match reason {
-        Reason::AppUnhealthy => ", because the application is not healthy",
-        Reason::Outranked => ", because a candidate with a higher --priority has been ready for --prefer-after",
-        Reason::KubeletSilent => ", because its kubelet is silent, so its pod is not ready, and another pod is",
-        Reason::PodNotReady => ", because its pod is no longer ready, and another pod is",
-        Reason::PodUnread => ", because it has never been able to read its pod, and another pod is ready",
-        Reason::JobPod => ", because its pod is a Job's, and another pod can lead",
-        Reason::NoWorker => {
-            ", because no process of its application does the leader's work, and another replica can take over"
-        }
-        Reason::PodDeleted => ", because its pod was deleted and should have ended by now",
-        Reason::OtherLock => ", because another pod may act without this lock",
-        Reason::WorkFailed => ", because a hook failed",
-        Reason::WorkFinished => ", because the command has ended",
-        Reason::OtherLayout => ", because the lock key is used with both --lock etcd and --lock queue",
-        Reason::StoreReset => ", because the store of the lock was wiped or restored",
-        Reason::SeveralClusters => {
-            ", because --etcd-endpoints names two etcd clusters, and another leads in the other one"
-        }
-        Reason::Registered
-        | Reason::NotEligible
-        | Reason::Inherited
-        | Reason::Claimed
-        | Reason::Adopted
-        | Reason::Resumed
-        | Reason::UntilPassed
-        | Reason::PromiseEnded
-        | Reason::ClockJumped
-        | Reason::StreamEnded
-        | Reason::LeaseLost
-        | Reason::LockDeleted
-        | Reason::LockOverwritten
-        | Reason::Resigned
-        | Reason::Stopped
-        | Reason::Superseded => "",
+        | Reason::Resumed => reason.as_str(),
     }
 }
 

@@ -86,7 +86,8 @@ fn recovers(mut fixture: PodFixture) -> Result<()> {
     }
     wait_for("the event has arrived", || {
         let events = fixture.admin().events(&fixture.namespace)?;
-        Ok(events.iter().filter(|event| event["note"] == "web-1 became leader").count() == 1)
+        let notes = events.iter().filter_map(|event| event["note"].as_str());
+        Ok(notes.filter(|note| note.starts_with("web-1 became leader")).count() == 1)
     })
 }
 
