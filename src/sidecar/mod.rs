@@ -4,6 +4,7 @@
 mod config;
 mod error;
 mod locks;
+mod pod_reports;
 mod rollout_gate;
 mod start;
 pub mod state_dir;
@@ -32,12 +33,12 @@ use crate::health::{AppHealthReport, AppProbes, CommandProbes, StopReason};
 use crate::heartbeat::Heartbeat;
 use crate::ids::OpId;
 use crate::leader_port::{LeaderPort, Observer};
-use crate::pod::{KubernetesReport, PodLabel, PodLife};
+use crate::pod::{KubernetesReport, PodLabel};
 use crate::signals::{Signal, Signals};
 use crate::stores::contract::LockReport;
 use crate::survey::Suspicion;
 use crate::telemetry::metrics::Metrics;
-use crate::telemetry::report::{Reporter, warning_event};
+use crate::telemetry::report::{LeadEvents, Reporter, warning_event};
 use crate::time::{ClockReading, Instant};
 use crate::work::{OrphanReaper, Work};
 
@@ -62,6 +63,8 @@ struct Process {
     election: Election,
     heartbeat: Option<Heartbeat>,
     pod_label: PodLabel,
+    /// The name of the pod, if it is labelled.
+    own_pod: Option<String>,
     work: Work,
     /// Whether the sidecar runs a command or hooks.
     has_work: bool,
@@ -75,6 +78,7 @@ struct Process {
     shared: Arc<Shared>,
     metrics: Arc<Metrics>,
     reporter: Reporter,
+    lead_events: LeadEvents,
     suspicion: Suspicion,
     /// Notices that are not in the log yet, with the time at which each happened.
     unlogged: Vec<(Notice, ClockReading)>,
@@ -204,6 +208,9 @@ impl Process {
                     self.locks.client.set_health(health == AppHealth::Healthy);
                     self.may_await_own_command = false;
                 }
+                if let Event::AppHealthCause(cause) = &event {
+                    self.lead_events.on_health_cause(cause.clone());
+                }
                 if let Event::AppHealthCause(Some(cause)) = &event
                     && std::mem::take(&mut self.may_await_own_command)
                 {
@@ -247,39 +254,36 @@ impl Process {
     }
 
     fn handle_report(&mut self, now: Instant, report: KubernetesReport) -> Turn {
-        if let KubernetesReport::Life(PodLife { grace_period, is_of_job }) = report {
-            // A forced deletion has a grace period of zero, and the kubelet decides how long the containers still run.
-            let ends_by = grace_period.filter(|time| !time.is_zero()).map(|time| now.after(time));
-            return Turn::Event(Event::PodLife { ends_by, is_of_job });
-        }
-        if let KubernetesReport::LabelSet(id) = report {
-            return Turn::Event(Event::LabelSet { id });
-        }
         self.metrics.observe_api_server(&report);
         self.reporter.report_api_server(&report);
         if let Some(note) = report.warning() {
             self.pod_label.warn(note);
         }
-        if let KubernetesReport::LockChecked(check) = report {
-            Turn::Event(Event::LockChecked(check))
-        } else {
-            Turn::Other
-        }
+        pod_reports::event_of(report, now, self.own_pod.as_deref()).map_or(Turn::Other, Turn::Event)
     }
 
-    /// Logs the pending notices, after yielding so that this turn's requests to the store go first: a log line takes as
-    /// long as a request, and another candidate may be waiting for the lock. If `expired_at_once` is set, the next turn
-    /// may release the lock, so logging is postponed until after that turn.
+    /// Logs the pending notices and records their events, after yielding so that this turn's requests to the store go first:
+    /// a log line takes as long as a request, and another candidate may be waiting for the lock. If `expired_at_once` is
+    /// set, the next turn may release the lock, so logging is postponed until after that turn.
     async fn write_log(&mut self) {
-        if self.unlogged.is_empty() || self.expired_at_once.is_some() {
+        if self.expired_at_once.is_some() {
             return;
         }
-        tokio::task::yield_now().await;
+        if !self.unlogged.is_empty() {
+            tokio::task::yield_now().await;
+        }
+        let view = self.election.candidate().view();
         for (notice, at) in self.unlogged.drain(..) {
             self.reporter.report(&notice, at);
+            for event in self.lead_events.on_notice(&notice, clock::now(), view) {
+                self.pod_label.record(event);
+            }
             if let Some(note) = warning_event(&notice) {
                 self.pod_label.warn(note);
             }
+        }
+        if let Some(event) = self.lead_events.poll(clock::now().boot, view) {
+            self.pod_label.record(event);
         }
     }
 

@@ -12,6 +12,7 @@ mod job_pod;
 mod label;
 mod pod;
 mod preference;
+mod service;
 mod state;
 mod step_down;
 mod work;
@@ -40,10 +41,12 @@ use drain::Drain;
 use handover::Handover;
 use hook::HookFailures;
 use job_pod::JobPod;
+pub use label::LABEL_TIMEOUT;
 use label::PodLabel;
-pub use pod::SILENT_KUBELET_TIMEOUT;
-use pod::{Deletion, Service};
+use pod::Deletion;
 use preference::Preference;
+use service::Service;
+pub use service::{SERVED_TIME_MIN, SILENT_KUBELET_TIMEOUT, UNREADY_TIMEOUT};
 use state::{CandidateState, Goal, StandingDown, StepDownPhase};
 use work::WorkState;
 use worker::WorkerWatch;
@@ -70,6 +73,8 @@ pub(super) struct Leadership {
     application: AppStatus,
     application_cause: Option<Arc<str>>,
     service: Service,
+    /// What the diagnosis says about the pod. No decision depends on it.
+    is_pod_ready: Option<bool>,
     /// Present if the pod belongs to a Kubernetes Job.
     job_pod: Option<JobPod>,
     deletion: Deletion,
@@ -110,7 +115,8 @@ impl Leadership {
             has_owners: false,
             application: AppStatus::of(settings.application),
             application_cause: None,
-            service: Service::Reported(Readiness::Unknown),
+            service: Service::new(),
+            is_pod_ready: None,
             job_pod: settings.is_of_job.then(JobPod::default),
             deletion: Deletion::None,
             ends_by: None,
@@ -144,8 +150,7 @@ impl Leadership {
         // `responses_valid_until`, which is only an upper bound.
         let responses_are_valid = self.may_have_valid_responses() && !matches!(task, LockTask::Release { .. });
         let is_of_job = self.is_of_job();
-        let seeks_successor =
-            is_of_job || self.preference.is_some() || matches!(self.service, Service::KubeletSilent { .. });
+        let seeks_successor = is_of_job || self.preference.is_some() || self.reason_to_seek_ready_pod().is_some();
         let search = if seeks_successor { StandbySearch::Active } else { self.worker.search() };
         DesiredState {
             task,
@@ -208,6 +213,7 @@ impl Leadership {
             LockUpdate::CoolDownEnded => self.cool_down = None,
             LockUpdate::Acquired { term, deadlines, reason } => {
                 self.cool_down = None;
+                self.service.on_term_began(now.boot);
                 self.deadlines = Some(deadlines);
                 self.transition(reason, out, |state| state.lead(term));
             }
@@ -295,6 +301,7 @@ impl Leadership {
         self.worker.advance(now.boot, self.lead().map(|lead| lead.term), out);
         self.command.advance(now.boot, self.lead().is_some(), out);
         self.hook.advance(now.boot, self.lead().is_some());
+        self.label.advance(now.boot);
         self.advance_handover(now, out);
         self.advance_step_down(now);
         self.end_drain_if_done();
@@ -310,7 +317,7 @@ impl Leadership {
         let timers = [leadership_or_responses, cool_down, self.inherited_responses_until, self.step_down_deadline()];
         let others =
             [self.handover_deadline(), self.deletion_deadline(), self.worker.deadline(), self.command.deadline()];
-        timers.into_iter().chain(others).flatten().chain(self.hook.paused_until()).min()
+        timers.into_iter().chain(others).flatten().chain(self.hook.paused_until()).chain(self.label.deadline()).min()
     }
 
     pub(super) const fn public_state(&self) -> PublicState {
