@@ -1,13 +1,11 @@
 //! Asks once whether the application is healthy, for `bellwether check`.
 
-use tokio::sync::mpsc;
-
 use super::containers::{ContainerRuns, HealthRules, PodJudgement, judge};
 use super::prober::Prober;
 use super::{AppHealthConfig, PodHealthConfig};
 use crate::clock;
 use crate::election::PodCondition;
-use crate::pod::{KubernetesReport, PodStateWatcher, PodUpdate};
+use crate::pod::{KubernetesReport, PodFollower, PodUpdate};
 use crate::stores::contract::{Findings, Topic};
 
 /// Sends one probe, or reads the pod's status once.
@@ -38,11 +36,11 @@ pub async fn check_application(config: Option<&AppHealthConfig>) -> Findings {
 
 /// Returns the pod's condition if the application is healthy.
 async fn judge_pod(config: &PodHealthConfig) -> Result<PodCondition, String> {
-    let (sender, mut updates) = mpsc::channel(1);
-    let mut watcher = PodStateWatcher::new(config.pod.clone(), sender);
+    let mut follower = PodFollower::new(&config.pod, false);
+    let mut updates = follower.for_health().receiver;
     let first = async {
         loop {
-            match updates.recv().await.expect("the watcher has the sender") {
+            match updates.recv().await.expect("the follower has the sender") {
                 PodUpdate::Pod(pod) => return Ok(pod),
                 PodUpdate::ApiServer(KubernetesReport::Failed(fault)) => return Err(fault),
                 PodUpdate::ApiServer(_) | PodUpdate::Missing | PodUpdate::Unreadable => {}
@@ -50,7 +48,7 @@ async fn judge_pod(config: &PodHealthConfig) -> Result<PodCondition, String> {
         }
     };
     let pod = tokio::select! {
-        () = watcher.run() => unreachable!("the watcher runs for ever"),
+        never = follower.run() => never,
         pod = first => pod.map_err(|fault| fault.advice(config.pod.namespace.as_deref()))?,
     };
     let (mut runs, now) = (ContainerRuns::default(), clock::now().boot);

@@ -34,7 +34,7 @@ pub use self::command::CommandProbes;
 pub use self::config::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, ProbeTarget, Thresholds};
 use crate::clock;
 use crate::election::{AppHealth, PodCondition};
-use crate::pod::KubernetesReport;
+use crate::pod::{KubernetesReport, PodFollower};
 use crate::protections::Sabotage;
 use crate::time::Instant;
 use health_tracker::HealthTracker;
@@ -102,10 +102,10 @@ struct HealthTask {
 }
 
 impl AppProbes {
-    /// Starts the first check at once. Needs a Tokio runtime.
+    /// Starts the first check at once. Needs a Tokio runtime, and for `--app-health pod` a follower.
     #[must_use]
-    pub fn start(config: Option<&AppHealthConfig>) -> Self {
-        Self(config.map(HealthTask::start))
+    pub fn start(config: Option<&AppHealthConfig>, follower: Option<&mut PodFollower>) -> Self {
+        Self(config.map(|config| HealthTask::start(config, follower)))
     }
 
     /// The next report. Cancel-safe.
@@ -133,13 +133,16 @@ impl AppProbes {
 }
 
 impl HealthTask {
-    fn start(config: &AppHealthConfig) -> Self {
+    fn start(config: &AppHealthConfig, follower: Option<&mut PodFollower>) -> Self {
         let (stopping, told_to_stop) = watch::channel(None);
         let (to_driver, reports) = mpsc::channel(REPORTS_MAX);
         let mut tasks = JoinSet::new();
         match config.clone() {
             AppHealthConfig::Probed(config) => tasks.spawn(check_health(config, told_to_stop, to_driver)),
-            AppHealthConfig::Pod(config) => tasks.spawn(pod::check_health(config, told_to_stop, to_driver)),
+            AppHealthConfig::Pod(config) => {
+                let updates = follower.expect("this check has a follower").for_health();
+                tasks.spawn(pod::check_health(config, updates, told_to_stop, to_driver))
+            }
         };
         Self { stopping, reports, tasks }
     }

@@ -12,7 +12,7 @@ use super::containers::{ContainerRuns, HealthRules, PodJudgement, judge};
 use super::{AppHealthReport, PodHealthConfig, StopReason};
 use crate::clock;
 use crate::election::AppHealth;
-use crate::pod::{PodState, PodStateWatcher, PodUpdate};
+use crate::pod::{PodState, PodUpdate, PodUpdates};
 use crate::protections::Sabotage;
 use crate::time::Instant;
 
@@ -23,31 +23,29 @@ const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest sleep before the next look. Timers do not count the time in which the machine sleeps, so a judgement can
 /// be late by this much.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// How many messages about the pod can wait to be judged. Judging one takes microseconds.
-const UPDATES_MAX: usize = 4;
 
 /// Reports the health until this process is told to stop. The kubelet reports the end of a container too late to wait
 /// for it. But it ends containers in a certain order, and this may show that all others have ended.
 pub(super) async fn check_health(
     config: PodHealthConfig,
+    mut updates: PodUpdates,
     mut stopping: watch::Receiver<Option<StopReason>>,
     reports: mpsc::Sender<AppHealthReport>,
 ) {
-    let (to_judge, updates) = mpsc::channel(UPDATES_MAX);
-    let mut watcher = PodStateWatcher::new(config.pod.clone(), to_judge);
     let mut tracker = PodHealthTracker::new(&config, clock::now().boot);
     let conditions = ConditionTracker::new(config.options.prefers_ready);
     let why = tokio::select! {
-        () = watcher.run() => None,
-        driver_gone = judge_updates(&mut tracker, conditions, updates, &reports) => return driver_gone,
+        driver_gone = judge_updates(&mut tracker, conditions, &mut updates.receiver, &reports) => return driver_gone,
         told = stopping.wait_for(Option::is_some) => match told {
             Ok(why) => *why,
             Err(_) => return,
         },
     };
+    // The follower must not wait for a reader that has stopped.
+    updates.receiver.close();
     if why == Some(StopReason::Signal)
         && config.local_api_is_loopback_only
-        && let Some(pod) = watcher.read_state().await
+        && let Some(pod) = updates.read_now().await
         && tracker.uid.as_ref() == Some(&pod.uid)
         && all_clients_have_ended(&pod, config.pod.container.as_deref(), clock::now().wall)
     {
@@ -62,7 +60,7 @@ pub(super) async fn check_health(
 async fn judge_updates(
     tracker: &mut PodHealthTracker,
     mut conditions: ConditionTracker,
-    mut updates: mpsc::Receiver<PodUpdate>,
+    updates: &mut mpsc::Receiver<PodUpdate>,
     reports: &mpsc::Sender<AppHealthReport>,
 ) {
     // The pod's condition comes before its health, so that the candidate registers with it.

@@ -158,7 +158,7 @@ impl App {
         let folder = TempDir::new().expect("a temporary folder");
         let file = folder.path().join("alive");
         let target = ProbeTarget::File { path: file.clone(), max_age: None };
-        Self { _folder: folder, file, probes: AppProbes::start(Some(&AppHealthConfig::Probed(config(target)))) }
+        Self { _folder: folder, file, probes: AppProbes::start(Some(&AppHealthConfig::Probed(config(target))), None) }
     }
 
     fn appears(&self) {
@@ -214,7 +214,7 @@ async fn the_end_is_reported_at_once_even_during_a_slow_probe() {
     let (listener, port) = listener().await;
     let target = ProbeTarget::Http { host: local(port), path: "/".into() };
     let slow = ProbeConfig { interval: PATIENCE, timeout: PATIENCE, ..config(target) };
-    let mut probes = AppProbes::start(Some(&AppHealthConfig::Probed(slow)));
+    let mut probes = AppProbes::start(Some(&AppHealthConfig::Probed(slow)), None);
     let asked = tokio::select! {
         report = probes.next_report() => panic!("a report arrived before any answer: {report:?}"),
         asked = listener.accept() => asked,
@@ -236,7 +236,7 @@ async fn the_end_of_its_task_is_an_error() {
 
 #[tokio::test]
 async fn without_a_target_nothing_is_reported() {
-    let mut probes = AppProbes::start(None);
+    let mut probes = AppProbes::start(None, None);
     probes.stopping(StopReason::Signal);
     assert!(timeout(Duration::from_millis(50), probes.next_report()).await.is_err());
 }

@@ -42,10 +42,10 @@ async fn try_label(
     found: &mut Findings,
 ) -> Result<(), ApiFault> {
     let Labels { role_key, leader, election_key, election, term_key, store_key, addresses, .. } = &config.labels;
-    let own = pods.own_for_lock_check().await?;
+    let own = pods.read_own().await?;
     pods.get(Selection::Own, &own.name).await?;
-    let leaders = pods.list(Selection::Others).await?;
-    pods.watch(Selection::Others, &leaders.version).await?;
+    let leaders = pods.list_leaders().await?;
+    pods.watch_leaders(&leaders.version).await?;
     found.pass(Topic::Label, format!("may get, list and watch the pods in the namespace {}", pods.namespace()));
     if let LabelPlan::Foreign(other) = own.plan_for_lock(&config.labels, true) {
         let why = format!("the pod has the label {election_key}={other} of another election");
@@ -82,5 +82,5 @@ async fn try_label(
 
 async fn try_event(pods: &mut Pods, own: &PodMetadata, request: &CheckRequest) -> Result<(), ApiFault> {
     let pending_event = PendingEvent::normal(format!("{} became leader", request.identity), clock::now().wall, None);
-    pods.create_event(&event(&pending_event, &request.identity, own, pods.namespace())).await
+    pods.create_event(&event(&pending_event, &request.identity, own)).await
 }

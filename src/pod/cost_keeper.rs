@@ -25,7 +25,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct LabelledPod {
     pub(super) pod: PodMetadata,
-    pub(super) namespace: String,
     /// The term that the candidate leads, if it does.
     pub(super) led: Option<Term>,
 }
@@ -36,7 +35,7 @@ pub(super) async fn run(mut pods: Pods, mut labelled: watch::Receiver<Option<Lab
     let mut role = None;
     let mut is_foreign_logged = false;
     while labelled.changed().await.is_ok() {
-        let Some(LabelledPod { pod, led, .. }) = labelled.borrow_and_update().clone() else { continue };
+        let Some(LabelledPod { pod, led }) = labelled.borrow_and_update().clone() else { continue };
         if std::mem::replace(&mut role, led) != led {
             pauses.reset();
         }

@@ -1,15 +1,13 @@
 //! Events about the pod: its candidate became leader, stopped leading, or has a warning for an operator. Events may be
 //! lost, and never delay the label.
 
-use std::time::Duration;
-
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::sync::mpsc;
+use tokio::time::sleep;
 
-use super::cost_keeper::LabelledPod;
+use super::follower::FollowedPod;
 use super::metadata::PodMetadata;
 use super::pods::{Pods, Selection};
 use crate::clock;
@@ -21,8 +19,6 @@ use crate::time::WallTime;
 /// How many events wait for the API server: enough for a few changes of leader during an outage. Later ones are
 /// dropped, because the log says more about such an outage.
 pub(super) const WAITING_MAX: usize = 8;
-/// How long the first event waits for the labeller to find the pod, which saves a request. That takes milliseconds.
-const LABELLER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often one event is tried. With a call every few seconds, this is enough for an outage of a minute or two.
 const TRIES_MAX: u32 = 60;
 /// The name of this program in events.
@@ -71,7 +67,7 @@ fn shorten(note: &str) -> String {
 pub(super) async fn post(
     mut pods: Pods,
     identity: Identity,
-    mut labelled: watch::Receiver<Option<LabelledPod>>,
+    mut followed: FollowedPod,
     mut waiting: mpsc::Receiver<PendingEvent>,
 ) {
     // The pod is remembered before an event needs it, because it cannot be read any more after a forced deletion.
@@ -79,8 +75,8 @@ pub(super) async fn post(
     loop {
         let mut pending_event = tokio::select! {
             biased;
-            Some(found) = labelled_pod(&mut labelled), if own.is_none() => {
-                own = Some(found);
+            pod = followed.first(), if own.is_none() => {
+                own = Some(pod);
                 continue;
             }
             next = waiting.recv() => match next {
@@ -88,9 +84,9 @@ pub(super) async fn post(
                 None => return,
             },
         };
-        let (pod, namespace) = match &own {
-            Some(known) => known,
-            None => own.insert(own_pod(&mut pods, &mut labelled).await),
+        let pod = match &own {
+            Some(pod) => pod,
+            None => own.insert(followed.first().await),
         };
         // The token of a pod ends with the pod, so after a forced deletion only the successor can tell of it.
         if let Some(former) = pending_event.predecessor.take().filter(|_| identity.as_str() == pod.name)
@@ -99,29 +95,7 @@ pub(super) async fn post(
         {
             pending_event.note = format!("{}; the pod {former} no longer exists", pending_event.note);
         }
-        create(&mut pods, &event(&pending_event, &identity, pod, namespace)).await;
-    }
-}
-
-/// The pod and its namespace, as soon as the pod shows a role. `None` if the labeller has ended before that.
-async fn labelled_pod(labelled: &mut watch::Receiver<Option<LabelledPod>>) -> Option<(PodMetadata, String)> {
-    let found = labelled.wait_for(Option::is_some).await.ok()?;
-    found.as_ref().map(|own| (own.pod.clone(), own.namespace.clone()))
-}
-
-/// This sidecar's pod and its namespace, also if the pod cannot be labelled.
-async fn own_pod(pods: &mut Pods, labelled: &mut watch::Receiver<Option<LabelledPod>>) -> (PodMetadata, String) {
-    let mut backoff = pods.backoff();
-    loop {
-        if let Ok(Some(own)) = timeout(LABELLER_TIMEOUT, labelled_pod(labelled)).await {
-            return own;
-        }
-        match pods.list(Selection::Own).await {
-            Ok(mut list) => {
-                return (list.pods.pop().expect("a list of the own pod has it, or fails"), pods.namespace().to_owned());
-            }
-            Err(fault) => sleep(backoff.after(&fault)).await,
-        }
+        create(&mut pods, &event(&pending_event, &identity, pod)).await;
     }
 }
 
@@ -152,7 +126,7 @@ const fn is_final(code: ApiCode) -> bool {
     }
 }
 
-pub(super) fn event(pending_event: &PendingEvent, identity: &Identity, pod: &PodMetadata, namespace: &str) -> Event {
+pub(super) fn event(pending_event: &PendingEvent, identity: &Identity, pod: &PodMetadata) -> Event {
     let at = pending_event.at.unix_nanos();
     let instance = identity.as_str();
     let name = &pod.name[..pod.name.floor_char_boundary(NAME_BYTES_MAX)];
@@ -162,7 +136,7 @@ pub(super) fn event(pending_event: &PendingEvent, identity: &Identity, pod: &Pod
             // The same form as in kubectl's events. It is unique per pod and time, so that a second try does not create
             // a second event.
             name: Some(format!("{}.{at:x}", name.trim_end_matches(['-', '.']))),
-            namespace: Some(namespace.to_owned()),
+            namespace: Some(pod.namespace.clone()),
             ..ObjectMeta::default()
         },
         action: Some("Lead".into()),
@@ -173,7 +147,7 @@ pub(super) fn event(pending_event: &PendingEvent, identity: &Identity, pod: &Pod
             api_version: Some("v1".into()),
             kind: Some("Pod".into()),
             name: Some(pod.name.clone()),
-            namespace: Some(namespace.to_owned()),
+            namespace: Some(pod.namespace.clone()),
             uid: Some(pod.uid.clone()),
             ..ObjectReference::default()
         }),

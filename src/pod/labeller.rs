@@ -7,17 +7,16 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 use super::backoff::ApiBackoff;
-use super::changes::ObjectChange;
 use super::conflict_backoff::ConflictBackoff;
 use super::cost_keeper::LabelledPod;
+use super::follower::FollowedPod;
 use super::metadata::{LabelPlan, OwnPodHistory, PodMetadata, UnconfirmedPatch};
 use super::others::OtherPods;
-use super::pods::{PatchFuture, Pods, Selection, TRIES_MAX, WatchState};
+use super::pods::{PatchFuture, Pods, Selection, TRIES_MAX};
 use super::report::{KubernetesReport, PodLife, ReportSender};
 use crate::clock;
 use crate::election::{LabelUpdate, Role};
@@ -64,7 +63,11 @@ pub(super) struct Labeller {
     /// Delays reopening a watch that could be opened but ended too soon to be useful.
     watch_backoff: ApiBackoff,
     conflict_backoff: ConflictBackoff,
-    own: Option<ObservedPod>,
+    followed: FollowedPod,
+    /// The sidecar's own pod. The response to a patch can be newer than what the follower has seen.
+    own: Option<PodMetadata>,
+    /// A patch has had a conflict or no result, so the pod must be read again.
+    is_stale: bool,
     /// The uid of this process's pod, from the first read. A later pod of the same name has another uid.
     uid: Option<String>,
     /// A patch of the sidecar's own pod whose result is not known yet.
@@ -76,14 +79,6 @@ pub(super) struct Labeller {
     synced: Option<bool>,
     /// What the driver was last told about the pod's deletion, and about whether the pod belongs to a Kubernetes Job.
     life: PodLife,
-}
-
-/// The sidecar's own pod as it was last seen.
-struct ObservedPod {
-    pod: PodMetadata,
-    /// Whether a patch has failed with a conflict, so that the pod must be read again.
-    stale: bool,
-    watch_state: WatchState,
 }
 
 struct PendingPatch {
@@ -109,6 +104,7 @@ struct LabelResult {
 impl Labeller {
     pub(super) fn new(
         pods: Pods,
+        followed: FollowedPod,
         reports: ReportSender,
         to_cost_keeper: watch::Sender<Option<LabelledPod>>,
         to_lock_check: mpsc::Sender<PodMetadata>,
@@ -122,7 +118,9 @@ impl Labeller {
             backoff,
             watch_backoff,
             conflict_backoff: ConflictBackoff::new(),
+            followed,
             own: None,
+            is_stale: false,
             uid: None,
             pending_patch: None,
             history: OwnPodHistory::default(),
@@ -169,7 +167,10 @@ impl Labeller {
                         may_warn = false;
                         self.reports.send(KubernetesReport::LeaderUnlabelled(fault.clone())).await;
                     }
-                    sleep(self.backoff.after(&fault)).await;
+                    tokio::select! {
+                        () = sleep(self.backoff.after(&fault)) => {}
+                        _ = self.followed.first(), if self.own.is_none() => {}
+                    }
                 }
             }
         }
@@ -196,9 +197,8 @@ impl Labeller {
 
     /// Whether all labels are correct as far as is known, and the watches that would report a change are open.
     fn labels_are_correct(&self, update: &LabelUpdate) -> bool {
-        let Some(ObservedPod { pod, stale: false, watch_state: WatchState::Open(_) }) = &self.own else { return false };
-        let plan = pod.plan_for_role(&update.role, self.pods.labels(), &self.history);
-        plan == LabelPlan::Leave && self.others.are_correct()
+        let plan = self.own.as_ref().map(|pod| pod.plan_for_role(&update.role, self.pods.labels(), &self.history));
+        plan == Some(LabelPlan::Leave) && self.followed.is_watched() && self.others.are_correct()
     }
 
     async fn report_synced(&mut self, synced: bool) {
@@ -209,8 +209,8 @@ impl Labeller {
     }
 
     async fn report_life(&mut self) {
-        if let Some(own) = self.own.as_ref().filter(|own| self.uid.as_ref() == Some(&own.pod.uid))
-            && std::mem::replace(&mut self.life, own.pod.life) != own.pod.life
+        if let Some(own) = self.own.as_ref().filter(|own| self.uid.as_ref() == Some(&own.uid))
+            && std::mem::replace(&mut self.life, own.life) != own.life
         {
             self.reports.send(KubernetesReport::Life(self.life)).await;
         }
@@ -222,7 +222,7 @@ impl Labeller {
         self.refresh_own_pod().await?;
         let removed = match &update.role {
             Role::Leader { term, predecessor } => {
-                self.others.begin(*term, predecessor.as_ref(), self.own.as_ref().map(|own| &own.pod));
+                self.others.begin(*term, predecessor.as_ref(), self.own.as_ref());
                 let removal = self.others.remove_labels(&mut self.pods, *term);
                 timeout(REMOVAL_FIRST_TIMEOUT, removal).await.ok().and_then(Result::ok)
             }
@@ -230,7 +230,7 @@ impl Labeller {
                 self.others.forget();
                 // Services do not route to a pod that is being deleted, so the release of the lock need not wait for
                 // its label. The next leader removes that label too.
-                if self.applied_role.is_none() && self.own.as_ref().is_some_and(|own| own.pod.ends_by.is_some()) {
+                if self.applied_role.is_none() && self.own.as_ref().is_some_and(|own| own.ends_by.is_some()) {
                     self.reports.send(KubernetesReport::LabelSet(update.id)).await;
                 }
                 Some(false)
@@ -239,7 +239,6 @@ impl Labeller {
         // Open the watches even if a call is refused, because only the watches report what other writers change.
         let labelled = defer_refusal(self.label_own_pod(update).await)?;
         self.report_life().await;
-        self.watch_own_pod().await?;
         let removed = match (removed, &update.role) {
             (None, Role::Leader { term, .. }) => defer_refusal(self.others.remove_labels(&mut self.pods, *term).await)?,
             (removed, _) => Ok(removed.unwrap_or_default()),
@@ -247,7 +246,7 @@ impl Labeller {
         self.others.watch(&mut self.pods).await?;
         let (labelled, removed_again) = (labelled?, removed?);
         Ok(RoundResult {
-            is_correct: labelled.is_correct && !self.others.is_contested(),
+            is_correct: labelled.is_correct && self.followed.is_watched() && !self.others.is_contested(),
             repaired: labelled.repaired,
             removed_again,
         })
@@ -257,49 +256,35 @@ impl Labeller {
     async fn wait_for_change(&mut self) -> bool {
         let own_name = self.pods.own_name().to_owned();
         tokio::select! {
-            was_short = wait_for_own_change(&mut self.own) => was_short,
+            () = self.followed.changed() => {
+                self.take_followed().await.ok();
+                false
+            }
             was_short = self.others.wait_for_change(&own_name) => was_short,
         }
     }
 
-    /// Reads the sidecar's own pod from the API server, unless its current state is known.
-    async fn refresh_own_pod(&mut self) -> Result<(), ApiFault> {
-        if self.own.as_mut().is_some_and(|own| !own.catch_up()) {
-            self.own = None;
-        }
-        match &mut self.own {
-            Some(own) if !own.stale => return Ok(()),
-            Some(own) => match self.pods.get(Selection::Own, &own.pod.name).await {
-                Ok(Some(pod)) => (own.pod, own.stale) = (pod, false),
-                Ok(None) => self.own = None,
-                // The RBAC Role may allow `list` but not `get`. Forgetting the pod makes the next round use `list`.
-                Err(fault) => {
-                    self.own.take_if(|_| fault.code == ApiCode::Forbidden);
-                    return Err(fault);
-                }
-            },
-            None => {}
-        }
-        if self.own.is_none() {
-            let listed = self.pods.list(Selection::Own).await?;
-            let pod = listed.pods.into_iter().next().expect("a list of the own pod has it, or fails");
-            self.own = Some(ObservedPod { pod, stale: false, watch_state: WatchState::NotOpen(listed.version) });
-        }
+    async fn take_followed(&mut self) -> Result<(), ApiFault> {
+        let pod = self.followed.latest().await.inspect_err(|_| self.own = None)?;
+        self.take_if_newer(pod);
         Ok(())
     }
 
-    async fn watch_own_pod(&mut self) -> Result<(), ApiFault> {
-        if let Some(own) = &mut self.own
-            && let WatchState::NotOpen(version) = &own.watch_state
-        {
-            match self.pods.watch(Selection::Own, version).await {
-                Ok(watch) => own.watch_state = WatchState::Open(watch),
-                // The API server may no longer have the changes since the list, so the next round lists the pod again.
-                Err(fault) => {
-                    self.own = None;
-                    return Err(fault);
-                }
-            }
+    fn take_if_newer(&mut self, pod: PodMetadata) {
+        if self.own.as_ref().is_none_or(|own| !pod.is_older_than(own)) {
+            self.own = Some(pod);
+        }
+    }
+
+    /// Reads the sidecar's own pod from the API server, unless the follower's version will do.
+    async fn refresh_own_pod(&mut self) -> Result<(), ApiFault> {
+        self.take_followed().await?;
+        if self.is_stale {
+            let name = self.pods.own_name().to_owned();
+            let read = self.pods.get(Selection::Own, &name).await;
+            // The RBAC Role may allow `list` but not `get`. The follower then brings the new version.
+            self.is_stale = read.as_ref().is_err_and(|fault| fault.code != ApiCode::Forbidden);
+            self.own = read?.or(self.own.take());
         }
         Ok(())
     }
@@ -309,7 +294,7 @@ impl Labeller {
         // The last pass only checks the result of the last patch.
         for tries in 0..=TRIES_MAX {
             self.refresh_own_pod().await?;
-            let Some(ObservedPod { pod, .. }) = &self.own else { break };
+            let Some(pod) = &self.own else { break };
             if *self.uid.get_or_insert_with(|| pod.uid.clone()) != pod.uid {
                 self.reports.send(KubernetesReport::Replaced).await;
                 return Ok(LabelResult { is_correct: false, repaired: false });
@@ -370,25 +355,17 @@ impl Labeller {
         match &done {
             Ok(pod) => {
                 self.history.unconfirmed = None;
-                let now = PodMetadata::read(&pod.metadata, self.pods.labels());
-                match (&mut self.own, now) {
-                    (Some(own), Some(now)) if !now.is_older_than(&own.pod) => own.pod = now,
-                    (Some(_), Some(_)) => {}
-                    (Some(_), None) | (None, _) => self.own = None,
+                if let Some(now) = PodMetadata::read(&pod.metadata, self.pods.labels()) {
+                    self.take_if_newer(now);
                 }
             }
-            Err(fault) if fault.code == ApiCode::Conflict => {
-                if let Some(own) = &mut self.own {
-                    own.stale = true;
-                }
-            }
+            Err(fault) if fault.code == ApiCode::Conflict => self.is_stale = true,
             Err(fault) if fault.code.is_ambiguous() => {
                 if let Some(PendingPatch { role: Role::Leader { term, .. }, resource_version, .. }) = pending_patch {
                     self.history.unconfirmed = Some(UnconfirmedPatch { resource_version, term });
                 }
-                self.own = None;
+                self.is_stale = true;
             }
-            Err(fault) if fault.code == ApiCode::NotFound => self.own = None,
             Err(_) => {}
         }
         match self.pods.finish_patch(Selection::Own, done).await {
@@ -405,33 +382,9 @@ impl Labeller {
             Role::Leader { term, .. } => Some(term),
             Role::Follower | Role::Unknown => None,
         };
-        let labelled = self.own.as_ref().map(|own| LabelledPod {
-            pod: own.pod.clone(),
-            namespace: self.pods.namespace().to_owned(),
-            led,
-        });
+        let labelled = self.own.clone().map(|pod| LabelledPod { pod, led });
         if *self.to_cost_keeper.borrow() != labelled {
             self.to_cost_keeper.send_replace(labelled);
-        }
-    }
-}
-
-impl ObservedPod {
-    /// Applies the watch events that have arrived, without waiting. Returns `false` if the pod must be listed again.
-    fn catch_up(&mut self) -> bool {
-        while let WatchState::Open(watch) = &mut self.watch_state {
-            match watch.next().now_or_never() {
-                None => return true,
-                Some(Some(ObjectChange::Updated(pod))) => self.update(pod),
-                Some(Some(ObjectChange::Gone(_)) | None) => return false,
-            }
-        }
-        true
-    }
-
-    fn update(&mut self, pod: PodMetadata) {
-        if !pod.is_older_than(&self.pod) {
-            self.pod = pod;
         }
     }
 }
@@ -442,26 +395,5 @@ fn defer_refusal<T>(outcome: Result<T, ApiFault>) -> Result<Result<T, ApiFault>,
     match outcome {
         Err(fault) if fault.is_unanswered() => Err(fault),
         outcome => Ok(outcome),
-    }
-}
-
-async fn wait_for_own_change(own: &mut Option<ObservedPod>) -> bool {
-    let Some(ObservedPod { watch_state: WatchState::Open(watch), .. }) = own else { return false };
-    match watch.next().await {
-        Some(ObjectChange::Updated(pod)) => {
-            if let Some(own) = own {
-                own.update(pod);
-            }
-            false
-        }
-        Some(ObjectChange::Gone(_)) => {
-            *own = None;
-            false
-        }
-        None => {
-            let was_short = watch.was_short();
-            *own = None;
-            was_short
-        }
     }
 }

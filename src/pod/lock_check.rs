@@ -14,6 +14,7 @@ use tracing::warn;
 use super::CandidateInfo;
 use super::backoff::ApiBackoff;
 use super::conflicts::{Conflicts, Standing};
+use super::follower::FollowedPod;
 use super::metadata::{LabelPlan, PodMetadata};
 use super::pods::{Pods, TRIES_MAX};
 use super::report::{KubernetesReport, ReportSender};
@@ -39,11 +40,12 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(4);
 pub(super) async fn run(
     me: CandidateInfo,
     pods: Pods,
+    followed: FollowedPod,
     reports: ReportSender,
     mut second_leaders: mpsc::Receiver<PodMetadata>,
 ) {
     let mut views = me.views.clone();
-    let mut checker = LockChecker::new(me, pods, reports);
+    let mut checker = LockChecker::new(me, pods, followed, reports);
     let mut next = NextRound::When(has_read_lock);
     loop {
         let is_due = async {
@@ -93,6 +95,7 @@ async fn within<T>(limit: Duration, calls: impl Future<Output = Result<T, ApiFau
 struct LockChecker {
     me: CandidateInfo,
     pods: Pods,
+    followed: FollowedPod,
     reports: ReportSender,
     backoff: ApiBackoff,
     /// The pauses between patches that are refused.
@@ -110,10 +113,11 @@ struct LockChecker {
 }
 
 impl LockChecker {
-    fn new(me: CandidateInfo, pods: Pods, reports: ReportSender) -> Self {
+    fn new(me: CandidateInfo, pods: Pods, followed: FollowedPod, reports: ReportSender) -> Self {
         Self {
             backoff: pods.backoff(),
             pods,
+            followed,
             reports,
             refused_pauses: Backoff::new(LOOK_INTERVAL, REFUSED_PAUSE_MAX),
             result: LockCheck::Pending,
@@ -165,7 +169,7 @@ impl LockChecker {
 
     async fn round(&mut self) -> Result<NextRound, ApiFault> {
         let limit = if self.may_join_unchecked() { FIRST_RESPONSE_TIMEOUT } else { Duration::MAX };
-        let mut own = within(limit, self.pods.own_for_lock_check()).await?;
+        let mut own = within(limit, self.followed.latest()).await?;
         let is_replaced = *self.uid.get_or_insert_with(|| own.uid.clone()) != own.uid;
         if let LabelPlan::Foreign(_) = own.plan_for_lock(self.pods.labels(), true) {
             self.report(LockCheck::Passed).await;
@@ -229,7 +233,7 @@ impl LockChecker {
             };
             match self.pods.patch_own(ApiOperation::LockLabel, patch).await.map_err(|fault| fault.code) {
                 Ok(()) => return Ok(with_store),
-                Err(ApiCode::Conflict) => *own = self.pods.own_for_lock_check().await?,
+                Err(ApiCode::Conflict) => *own = self.pods.read_own().await?,
                 Err(ApiCode::Rejected) if with_store => with_store = false,
                 Err(_) => break,
             }

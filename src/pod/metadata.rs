@@ -25,6 +25,7 @@ const DEADLINE_SLACK: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PodMetadata {
     pub(super) name: String,
+    pub(super) namespace: String,
     pub(super) uid: String,
     /// Each patch names this version, so the patch fails if the pod has changed since it was read.
     pub(super) resource_version: String,
@@ -98,6 +99,7 @@ impl PodMetadata {
         let mut own_labels = own_fields.filter_map(|it| it.fields_v1.as_ref()?.0.pointer("/f:metadata/f:labels"));
         Some(Self {
             name: metadata.name.clone()?,
+            namespace: metadata.namespace.clone().unwrap_or_default(),
             uid: metadata.uid.clone()?,
             resource_version: metadata.resource_version.clone()?,
             role: label(&labels.role_key),

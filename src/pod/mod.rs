@@ -3,9 +3,10 @@
 //! The label is for routing, and does not stop an old leader from acting. The label follows the lock as closely as the
 //! API server allows. It never makes a candidate the leader, and it delays a release of the lock by 500 ms at most.
 //!
-//! Separate tasks maintain the label (`labeller.rs`), set the deletion cost, look for pods with another lock, and
-//! create events. Every patch applies only to the version of the pod that was read (`resourceVersion`), and never
-//! replaces a higher term. So a delayed patch of an old leader is refused.
+//! One task follows the pod (`follower.rs`). Others maintain the label (`labeller.rs`), set the deletion cost, look for
+//! pods with another lock, and create events, so that the label waits for none of these. Every patch applies only to the
+//! version of the pod that was read (`resourceVersion`), and never replaces a higher term. So a delayed patch of an old
+//! leader is refused.
 
 mod access;
 mod backoff;
@@ -17,6 +18,7 @@ mod conflicts;
 mod cost_keeper;
 mod deletion_cost;
 mod events;
+mod follower;
 mod labeller;
 mod lock_check;
 mod metadata;
@@ -43,6 +45,8 @@ use crate::ids::{Epoch, Identity};
 use crate::stores::contract::Store;
 pub(crate) use events::NOTE_BYTES_MAX;
 pub use events::PendingEvent;
+pub use follower::PodFollower;
+pub(crate) use follower::PodUpdates;
 use labeller::Labeller;
 use pods::Pods;
 pub(crate) use pods::is_pod_missing;
@@ -53,7 +57,7 @@ pub(crate) use rollout::{OtherRevisions, Rollout};
 pub(crate) use status::InitContainer;
 #[cfg(test)]
 pub(crate) use status::tests::pod as pod_for_tests;
-pub(crate) use status::{Container, ContainerState, PodState, PodStateWatcher, PodUpdate};
+pub(crate) use status::{Container, ContainerState, PodState, PodUpdate};
 
 /// How long an exiting sidecar waits for its last Kubernetes event to be created. The lock is already released then.
 const FINISH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -101,10 +105,10 @@ struct LabelTasks {
 impl PodLabel {
     /// Starts the background tasks. The role label does not change before the first call of [`Self::set`].
     #[must_use]
-    pub fn start(config: &PodLabelConfig, me: CandidateInfo) -> Self {
-        match config {
-            PodLabelConfig::Off(_) => Self(None),
-            PodLabelConfig::On(config) => Self(Some(LabelTasks::start(config, me))),
+    pub fn start(config: &PodLabelConfig, me: CandidateInfo, follower: Option<&mut PodFollower>) -> Self {
+        match (config, follower) {
+            (PodLabelConfig::On(config), Some(follower)) => Self(Some(LabelTasks::start(config, me, follower))),
+            (PodLabelConfig::Off(_), _) | (_, None) => Self(None),
         }
     }
 
@@ -160,19 +164,21 @@ impl PodLabel {
 }
 
 impl LabelTasks {
-    fn start(config: &LabelConfig, me: CandidateInfo) -> Self {
+    fn start(config: &LabelConfig, me: CandidateInfo, follower: &mut PodFollower) -> Self {
         let (wanted, updates) = watch::channel(None);
         let (to_driver, reports) = ReportSender::new();
         let (events, waiting_events) = mpsc::channel(events::WAITING_MAX);
         let (to_cost_keeper, labelled) = watch::channel(None);
         let (to_lock_check, second_leaders) = mpsc::channel(1);
         let pods = || Pods::new(config.clone(), to_driver.clone());
+        let followed = follower.for_label(config.labels.clone(), to_driver.clone());
         let mut tasks = JoinSet::new();
-        tasks.spawn(labeller::run(Labeller::new(pods(), to_driver.clone(), to_cost_keeper, to_lock_check), updates));
-        tasks.spawn(events::post(pods(), me.identity.clone(), labelled.clone(), waiting_events));
+        let labeller = Labeller::new(pods(), followed.clone(), to_driver.clone(), to_cost_keeper, to_lock_check);
+        tasks.spawn(labeller::run(labeller, updates));
+        tasks.spawn(events::post(pods(), me.identity.clone(), followed.clone(), waiting_events));
         tasks.spawn(cost_keeper::run(pods(), labelled));
         if me.part == Participation::Candidate {
-            tasks.spawn(lock_check::run(me, pods(), to_driver.clone(), second_leaders));
+            tasks.spawn(lock_check::run(me, pods(), followed, to_driver.clone(), second_leaders));
         }
         Self { wanted, events, reports, tasks }
     }

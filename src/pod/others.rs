@@ -148,7 +148,7 @@ impl OtherPods {
             }
         }
         // No watch is open, so a list from an earlier round may be outdated.
-        let listed = pods.list(Selection::Others).await?;
+        let listed = pods.list_leaders().await?;
         self.contested.clear();
         for pod in listed.pods {
             self.apply_change(Some(ObjectChange::Updated(pod)), &own_name);
@@ -223,7 +223,7 @@ impl OtherPods {
     /// Opens the watch that reports pods that get the leader's label.
     pub(super) async fn watch(&mut self, pods: &mut Pods) -> Result<(), ApiFault> {
         if let Some(WatchState::NotOpen(version)) = &self.watch_state {
-            match pods.watch(Selection::Others, version).await {
+            match pods.watch_leaders(version).await {
                 Ok(watch) => self.watch_state = Some(WatchState::Open(watch)),
                 // The API server may no longer have the changes since the list, so the next round lists the pods again.
                 Err(fault) => {

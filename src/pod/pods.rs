@@ -121,20 +121,13 @@ impl Pods {
         found.map(|found| self.read(operation, &found)).transpose()
     }
 
-    /// Lists pods. For [`Selection::Own`] the list has exactly one pod, or the call fails.
-    pub(super) async fn list(&mut self, selection: Selection) -> Result<PodList, ApiFault> {
+    /// Lists the election's pods that carry the leader's label.
+    pub(super) async fn list_leaders(&mut self) -> Result<PodList, ApiFault> {
         let operation = ApiOperation::List;
         let api = self.api(operation).await?;
-        let selector = self.selector(selection);
-        let params = match selection {
-            Selection::Own => ListParams::default().fields(&selector),
-            Selection::Others => ListParams::default().labels(&selector).limit(LEADERS_LIST_LIMIT),
-        };
-        let mut found = with_timeout(operation, api.list_metadata(&params)).await;
-        if selection == Selection::Own && found.as_ref().is_ok_and(|found| found.items.is_empty()) {
-            found = Err(self.access.no_such_pod(operation));
-        }
-        let found = self.report_result(operation, selection, found).await?;
+        let params = ListParams::default().labels(&self.leaders_selector()).limit(LEADERS_LIST_LIMIT);
+        let found = with_timeout(operation, api.list_metadata(&params)).await;
+        let found = self.report_result(operation, Selection::Others, found).await?;
         Ok(PodList {
             pods: found.items.iter().map(|item| self.read(operation, item)).collect::<Result<_, _>>()?,
             version: found.metadata.resource_version.unwrap_or_default(),
@@ -147,8 +140,8 @@ impl Pods {
         self.config.started_with_election_label && !own.is_election_added
     }
 
-    /// This sidecar's pod, for the check of the locks.
-    pub(super) async fn own_for_lock_check(&mut self) -> Result<PodMetadata, ApiFault> {
+    /// Reads this sidecar's pod with a list, which a Role without `get` also allows.
+    pub(super) async fn read_own(&mut self) -> Result<PodMetadata, ApiFault> {
         let params = ListParams::default().fields(&self.access.own_selector());
         let own = self.next(&mut PodSearch { next_page: Some(params), page: VecDeque::new() }).await?;
         own.ok_or_else(|| self.access.no_such_pod(ApiOperation::LockCheck))
@@ -221,19 +214,15 @@ impl Pods {
         self.report_result(operation, Selection::Others, found).await
     }
 
-    /// Watches for changes after a list.
-    pub(super) async fn watch(&mut self, selection: Selection, after: &str) -> Result<PodWatch, ApiFault> {
+    /// Watches for changes after [`Self::list_leaders`].
+    pub(super) async fn watch_leaders(&mut self, after: &str) -> Result<PodWatch, ApiFault> {
         let operation = ApiOperation::Watch;
         let clients = self.clients(operation).await?;
         let api: Api<ApiPod> = Api::namespaced(clients.watches, self.access.namespace());
-        let selector = self.selector(selection);
         let duration = WatchDuration::choose(&mut self.backoff);
-        let params = match selection {
-            Selection::Own => duration.params().fields(&selector),
-            Selection::Others => duration.params().labels(&selector),
-        };
+        let params = duration.params().labels(&self.leaders_selector());
         let opened = with_timeout(operation, api.watch_metadata(&params, after)).await;
-        let stream = self.report_result(operation, selection, opened).await?;
+        let stream = self.report_result(operation, Selection::Others, opened).await?;
         Ok(PodWatch { watch: ObjectWatch::new(stream, duration), labels: self.config.labels.clone() })
     }
 
@@ -309,12 +298,8 @@ impl Pods {
         fault
     }
 
-    fn selector(&self, selection: Selection) -> String {
-        let Labels { role_key, leader, election_key, election, .. } = &self.config.labels;
-        match selection {
-            Selection::Own => self.access.own_selector(),
-            Selection::Others => format!("{election_key}={election},{role_key}={leader}"),
-        }
+    fn leaders_selector(&self) -> String {
+        format!("{}={},{}", self.labels().election_key, self.labels().election, self.labels().of_leader())
     }
 
     fn read(&self, operation: ApiOperation, pod: &PartialObjectMeta<ApiPod>) -> Result<PodMetadata, ApiFault> {

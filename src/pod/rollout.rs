@@ -35,7 +35,7 @@ impl OtherRevisions {
 
     /// `None` unless there is a pod to protect: a pod of another revision that is ready, or leads.
     pub(crate) async fn find_rollout(&mut self) -> Result<Option<Rollout>, ApiFault> {
-        let own = self.0.own_for_lock_check().await?;
+        let own = self.0.read_own().await?;
         let may_change_election = self.0.template_names_election(&own);
         let Some(revision) = own.revision else { return Ok(None) };
         let rollout = Rollout { revision, may_change_election };
@@ -53,7 +53,7 @@ impl OtherRevisions {
         if self.have_pod_to_protect(rollout).await? {
             return Ok(false);
         }
-        let own = self.0.own_for_lock_check().await?;
+        let own = self.0.read_own().await?;
         Ok(self.0.summary(&own).await?.is_some_and(|it| it.is_application_ready))
     }
 

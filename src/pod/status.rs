@@ -1,26 +1,14 @@
-//! Follows the state of this sidecar's own pod, for `--app-health pod`.
-//!
-//! The labeller's watch cannot do this: it has only the metadata, and does not run when the pod is not labelled.
+//! What the spec and the status of a pod say about its containers. No IO.
 
-use k8s_openapi::api::core::v1::{ContainerStateRunning, Pod as ApiPod};
+use k8s_openapi::api::core::v1::ContainerStateRunning;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::api::{ApiResource, ListParams, Object};
-use kube::{Api, Client};
+use kube::api::Object;
 use serde::Deserialize;
-use tokio::sync::mpsc;
-use tokio::time::sleep;
 
-use super::OwnPod;
-use super::access::Access;
-use super::backoff::ApiBackoff;
-use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
 use super::report::{KubernetesReport, PodLife};
 use crate::election::PodCondition;
-use crate::stores::kubernetes::{ApiFault, ApiOperation, Clients, with_timeout};
 use crate::time::WallTime;
 
-/// The kind of all calls in this file, for logs and metrics.
-const OPERATION: ApiOperation = ApiOperation::Status;
 /// The limit for a reason. Kubernetes' own reasons are single words and much shorter. A container runtime may send a
 /// long text, which is cut.
 const REASON_CHARS_MAX: usize = 64;
@@ -170,7 +158,7 @@ struct Waiting {
 }
 
 impl PodState {
-    fn read(pod: PodObject) -> Self {
+    pub(super) fn read(pod: PodObject) -> Self {
         let PodStatus { conditions, container_statuses, .. } = pod.status.unwrap_or_default();
         let statuses = container_statuses.unwrap_or_default();
         let container = |name: String| {
@@ -232,101 +220,6 @@ impl ContainerState {
 /// A reason as one short line, because it is shown on terminals.
 fn printable(reason: &str) -> String {
     reason.chars().filter(|it| !it.is_control()).take(REASON_CHARS_MAX).collect()
-}
-
-/// Follows the state of this sidecar's pod.
-pub(crate) struct PodStateWatcher {
-    access: Access,
-    updates: mpsc::Sender<PodUpdate>,
-    backoff: ApiBackoff,
-    /// For watches that can be opened but end too soon to be useful.
-    watch_backoff: ApiBackoff,
-    is_failing: bool,
-}
-
-/// Whether a watch was long enough to be useful. Then the next one is opened at once.
-struct Useful(bool);
-
-impl PodStateWatcher {
-    pub(crate) fn new(pod: OwnPod, updates: mpsc::Sender<PodUpdate>) -> Self {
-        // The right to read the pod may be missing on purpose. So a refused call is tried again only twice a minute.
-        let backoff = || ApiBackoff::of(&pod, false);
-        let (backoff, watch_backoff) = (backoff(), backoff());
-        Self { access: Access::new(pod), updates, backoff, watch_backoff, is_failing: false }
-    }
-
-    /// Reports the pod's state and its changes until this is dropped, which may happen at any time.
-    pub(crate) async fn run(&mut self) {
-        loop {
-            match self.round().await {
-                Ok(Useful(true)) => self.watch_backoff.reset(),
-                Ok(Useful(false)) => sleep(self.watch_backoff.next_slow()).await,
-                Err(fault) => {
-                    self.access.drop_failed_clients(&fault);
-                    let wait = self.backoff.after(&fault);
-                    self.is_failing = true;
-                    self.send(PodUpdate::ApiServer(KubernetesReport::Failed(fault))).await;
-                    sleep(wait).await;
-                }
-            }
-        }
-    }
-
-    /// Reads the current state of the pod, which may be newer than the watch's last update. `None` when that fails.
-    pub(crate) async fn read_state(&mut self) -> Option<PodState> {
-        self.read().await.ok()?.map(|(pod, _)| pod)
-    }
-
-    /// Reads the pod, and the version at which it has this state. `None`: there is no such pod.
-    async fn read(&mut self) -> Result<Option<(PodState, String)>, ApiFault> {
-        let api = self.api(|clients| clients.calls).await?;
-        let params = ListParams::default().fields(&self.access.own_selector());
-        let listed = with_timeout(OPERATION, api.list(&params)).await?;
-        let Some(pod) = listed.items.into_iter().next() else { return Ok(None) };
-        Ok(Some((PodState::read(pod), listed.metadata.resource_version.unwrap_or_default())))
-    }
-
-    async fn api(&mut self, which: fn(Clients) -> Client) -> Result<Api<PodObject>, ApiFault> {
-        let client = which(self.access.clients(OPERATION).await?);
-        Ok(Api::namespaced_with(client, self.access.namespace(), &ApiResource::erase::<ApiPod>(&())))
-    }
-
-    /// Reads the pod, then reports its changes until the watch ends.
-    async fn round(&mut self) -> Result<Useful, ApiFault> {
-        let (pod, version) = match self.read().await {
-            Ok(Some(read)) => read,
-            Ok(None) => {
-                self.send(PodUpdate::Missing).await;
-                return Err(self.access.no_such_pod(OPERATION));
-            }
-            Err(fault) => {
-                self.send(PodUpdate::Unreadable).await;
-                return Err(fault);
-            }
-        };
-        self.send(PodUpdate::Pod(pod)).await;
-        let duration = WatchDuration::choose(&mut self.backoff);
-        let api = self.api(|clients| clients.watches).await?;
-        let params = duration.params().fields(&self.access.own_selector());
-        let changes = with_timeout(OPERATION, api.watch(&params, &version)).await?;
-        let mut watch = ObjectWatch::new(changes, duration);
-        self.backoff.reset();
-        if std::mem::take(&mut self.is_failing) {
-            self.send(PodUpdate::ApiServer(KubernetesReport::Recovered(OPERATION))).await;
-        }
-        while let Some(change) = watch.next().await {
-            match change {
-                ObjectChange::Updated(pod) => self.send(PodUpdate::Pod(PodState::read(pod))).await,
-                ObjectChange::Gone(_) => self.send(PodUpdate::Missing).await,
-            }
-        }
-        Ok(Useful(!watch.was_short()))
-    }
-
-    /// If the receiver was dropped, this watcher is about to be dropped too.
-    async fn send(&self, update: PodUpdate) {
-        self.updates.send(update).await.ok();
-    }
 }
 
 #[cfg(test)]

@@ -30,7 +30,6 @@ pub(super) fn event_of(report: KubernetesReport, now: Instant, own_pod: Option<&
         KubernetesReport::Synced(_)
         | KubernetesReport::Newer { .. }
         | KubernetesReport::Failed(_)
-        | KubernetesReport::TermFell { .. }
         | KubernetesReport::Patched(_)
         | KubernetesReport::Recovered(_)
         | KubernetesReport::LabelRemoved { .. }

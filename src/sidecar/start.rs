@@ -27,7 +27,7 @@ use crate::ids::{Address, Nonce};
 use crate::input::HumanDuration;
 use crate::jobs::Jobs;
 use crate::leader_port::{self, BoundPort, LeaderPortConfig};
-use crate::pod::{CandidateInfo, PodLabel, PodLabelConfig};
+use crate::pod::{CandidateInfo, PodFollower, PodLabel, PodLabelConfig};
 use crate::signals::{Signals, restore_default_sigchld};
 use crate::survey::{Obstacles, StoreReader, Suspicion, warn_of_long_waits, warn_of_missing_holder};
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
@@ -58,7 +58,8 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let (saves_state, key) = (state_dir.is_some(), peer.as_ref().map(|peer| peer.key));
     let settings = Settings { nonce, recovery: recovery.clone(), saves_state, heartbeat: peer, ..settings(config)? };
     let election = Election::new(lock, settings);
-    let pod_label = PodLabel::start(&config.pod_label, candidate_info(config, &election));
+    let mut follower = follower_of_own_pod(config);
+    let pod_label = PodLabel::start(&config.pod_label, candidate_info(config, &election), follower.as_mut());
     let metrics = Metrics::new(&me.name().name, &me.timings, api_server_use(config));
     let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
     let heartbeat = heartbeat_port.zip(key).zip(metrics.heartbeat_refusals());
@@ -71,10 +72,11 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let clients = StoreClients { jobs, locks: locks.client.clone(), reader: Arc::clone(&reader) };
     let shared = Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), clients);
     shared.valid_responses().inherit(&recovery);
-    let app_probes = start_probes(config, &recovery);
+    let app_probes = start_probes(config, &recovery, follower.as_mut());
     log_start(config, &local_api, &telemetry);
     Reporter::announce_label(&config.pod_label);
     let mut listeners = serve(local_api, telemetry, &shared);
+    listeners.extend(follower.map(PodFollower::run));
     let first_probe = start_gate(config, &shared, state_dir.as_ref(), &pod_label, &mut listeners);
     let first_view = Arc::clone(&election.views().borrow());
     let leader_port =
@@ -164,9 +166,17 @@ fn start_warnings(
     Suspicion::new(reader, me.identity.clone(), check, clock::now().boot)
 }
 
-fn start_probes(config: &Config, recovery: &Recovery) -> AppProbes {
+fn follower_of_own_pod(config: &Config) -> Option<PodFollower> {
+    match (&config.pod_label, &config.app_health) {
+        (PodLabelConfig::On(label), _) => Some(PodFollower::new(&label.pod, label.asked)),
+        (PodLabelConfig::Off(_), Some(AppHealthConfig::Pod(health))) => Some(PodFollower::new(&health.pod, false)),
+        (PodLabelConfig::Off(_), Some(AppHealthConfig::Probed(_)) | None) => None,
+    }
+}
+
+fn start_probes(config: &Config, recovery: &Recovery, follower: Option<&mut PodFollower>) -> AppProbes {
     let resumed = recovery.saved_state().and_then(|_| config.app_health.clone()).map(AppHealthConfig::of_resumed_term);
-    AppProbes::start(resumed.as_ref().or(config.app_health.as_ref()))
+    AppProbes::start(resumed.as_ref().or(config.app_health.as_ref()), follower)
 }
 
 /// Each process has a key of its own, so a standby that means an earlier one is refused.

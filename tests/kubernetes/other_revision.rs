@@ -281,6 +281,7 @@ mod soak {
     use support::{Moment, released, skip};
 
     use super::*;
+    use crate::application::running;
 
     /// The pods of other applications.
     const STRANGERS: usize = 2000;
@@ -302,13 +303,20 @@ mod soak {
                 fixture.create(&pod_options(&pod).labelled(HASH, revision).labelled("app", "web"))?;
                 let began = Moment::now();
                 let same_store = beside(&fixture, "old")?;
-                fixture.start(&pod, |options| SidecarOptions { binary, ..renamed("test")(same_store(options)) })?;
+                fixture.admin().write_container_state(&fixture.namespace, &pod, &running(), 0)?;
+                fixture.start(&pod, |options| {
+                    SidecarOptions { binary, ..renamed("test")(same_store(options)) }.with(&["--app-health=pod"])
+                })?;
                 passes(&mut fixture, &pod)?;
                 fixture.wait_for_role(&pod, Some("follower"))?;
                 let took = Moment::now().since(began);
                 let mut requests = fixture.requests()?;
                 requests.retain(|request| request.pod.as_ref() == Some(&pod));
-                eprintln!("{pod}: {} requests, ready and in line after {took:.2?}", requests.len());
+                let watches = requests.iter().filter(|request| request.uri.contains("watch=true")).count();
+                eprintln!(
+                    "{pod}: {} requests, of which {watches} are watches; ready and in line after {took:.2?}",
+                    requests.len()
+                );
                 ensure!(!requests.iter().any(|request| request.uri.contains("continue=")), "{requests:#?}");
                 remove(&mut fixture, &pod)?;
             }
