@@ -12,10 +12,13 @@ use crate::fixture::{LONG_LEASE, PodFixture, pod_options};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 
-/// Whether `bellwether status` succeeds beside the sidecar of this pod, and its output.
+/// Whether `bellwether status --require-leader` succeeds beside the sidecar of this pod, and its output.
 fn status(fixture: &mut PodFixture, pod: &str) -> Result<(bool, String)> {
     let api = fixture.sidecar(pod)?.http().to_string();
-    let output = Command::new(PROGRAM).env_clear().args(["status", "--timeout=60s", "--api", &api]).output()?;
+    let output = Command::new(PROGRAM)
+        .env_clear()
+        .args(["status", "--require-leader", "--timeout=60s", "--api", &api])
+        .output()?;
     Ok((output.status.success(), String::from_utf8(output.stdout)?))
 }
 

@@ -83,8 +83,8 @@ impl LabelReporter {
                         %pod, seen = %format_args!("{}/{}", seen.epoch, seen.token),
                         mine = %format_args!("{}/{}", mine.epoch, mine.token),
                         "a pod has seen a higher term than this sidecar leads, so its label is not changed; if no \
-                         other candidate leads, the annotation may be from a store that was lost: \
-                         give all pods --epoch {}, or if it was written by hand, remove it with kubectl annotate pod {pod} {}-",
+                         other candidate leads, the annotation may be from a store that was lost: give all pods \
+                         --epoch {}; if it was written by hand, remove it with kubectl annotate pod {pod} {}-",
                         seen.epoch.0.saturating_add(1),
                         self.config.as_ref().map_or("", |config| &config.labels.term_key),
                     );
