@@ -422,8 +422,9 @@ telemetry:
 appHealth:
   # -- Health check that a replica must pass to lead: `pod` (its containers are running), a URL to probe, or `""` for no check
   # With `pod`, the sidecar reads its pod's status from the API server. A pod with a missing image or in a crash loop does not lead, and
-  # ready pods are preferred as the next leader. `pod?prefer-ready=false` turns that preference off. With `pod?ready=true`, only a pod
-  # whose containers are ready can lead. Join both options with `&`.
+  # ready pods are preferred as the next leader. A leader that has become unready hands over to a ready pod. `pod?prefer-ready=false`
+  # turns the preference and the handover off. With `pod?ready=true`, only a pod whose containers are ready can lead. Join both options
+  # with `&`.
   # `pod` needs an API token, which the sidecar gets with `label.enabled` or `lock.kind: lease`. If neither is set, or with
   # `election.neverLead`, the default `pod` checks nothing. With `containers` or any option, as in `pod?prefer-ready=true`, the sidecar
   # always gets a token, and a Role that can read pods.
