@@ -41,7 +41,7 @@ const ROUGH: &[FaultProfile] = &[Storm, Operators, OldRevokes];
 const RELEASING: &[FaultProfile] = &[Storm, Operators, OldRevokes, Handovers, Restarts, Copies, LongLines];
 
 /// All edges.
-pub const EDGES: [Edge; 51] = [
+pub const EDGES: [Edge; 55] = [
     edge(Starting, Standby, Reason::Registered, EVERY, "advance_registration: registered, lock read, endpoints heard"),
     edge(
         Starting,
