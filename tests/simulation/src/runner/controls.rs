@@ -63,7 +63,7 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Etcd, Core(Sabotage::NoReadyOrder), Successors, 0..200),
     trial(Etcd, Core(Sabotage::NoJobCheck), Successors, 0..200),
     trial(Etcd, Core(Sabotage::NoUnreadyHandover), Successors, 0..200),
-    trial(Etcd, Core(Sabotage::NoServedTime), Successors, 0..1000),
+    trial(Etcd, Core(Sabotage::NoServedTime), Successors, 0..200),
     trial(Etcd, Core(Sabotage::HandoverToUnready), Successors, 0..200),
     trial(Etcd, Core(Sabotage::NoWorkerCheck), Successors, 0..200),
     trial(Etcd, Core(Sabotage::NoWorkerBackoff), Successors, 0..200),

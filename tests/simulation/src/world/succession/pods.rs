@@ -135,6 +135,12 @@ impl<S: Store> World<S> {
         if !self.tally.excuse_if(verdict.is_err() && has_stayed && may_be_hidden, Excuse::FullList) {
             self.record_result(verdict);
         }
+        // The successor is not ready while it recovers, and must not pass the lock back.
+        if let Some(successor) = self.leader().filter(|next| *next != leader) {
+            self.notify_process(successor, Event::PodCondition(PodCondition::NotReady));
+            self.notify_process(leader, READY);
+            self.run_for(UNREADY_TIMEOUT * 2, |_| false);
+        }
     }
 
     /// The leader's pod serves, becomes unready, and then cannot be read for this time.
