@@ -10,13 +10,12 @@ use support::kubernetes::kubernetes_binary;
 use support::{Proxy, wait_for, wait_for_some};
 
 use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture, pod_options};
-use crate::readiness::election;
 
 /// The maximum number of events of one sidecar that wait for the API server, with the one that is being sent.
 const WAITING_MAX: usize = 9;
 
 /// The notes of the events on a pod, oldest first.
-fn notes(fixture: &PodFixture, pod: &str) -> Result<Vec<String>> {
+pub fn notes(fixture: &PodFixture, pod: &str) -> Result<Vec<String>> {
     let events = fixture.admin().events(&fixture.namespace)?.into_iter();
     let of_pod = events.filter(|event| event["regarding"]["name"] == pod);
     Ok(of_pod.map(|event| event["note"].as_str().unwrap_or_default().to_owned()).collect())
@@ -85,78 +84,6 @@ async fn each_start_and_end_of_a_lead_is_an_event_on_the_pod() -> Result<()> {
         .output()?;
     let told = String::from_utf8(described.stdout)?;
     ensure!(told.contains("LeaderElection") && told.contains("web-0 stopped leading"), "kubectl printed: {told}");
-    Ok(())
-}
-
-/// Waits for an event on a pod whose note begins with these words, and returns the note.
-fn wait_for_note(fixture: &PodFixture, pod: &str, start: &str) -> Result<String> {
-    let mut seen = Vec::new();
-    let found = wait_for_some(start, || {
-        seen = notes(fixture, pod)?;
-        Ok(seen.iter().find(|note| note.starts_with(start)).cloned())
-    });
-    found.with_context(|| format!("{seen:?}"))
-}
-
-#[tokio::test]
-async fn the_events_say_why_a_term_ended_and_for_how_long_nobody_led() -> Result<()> {
-    type End = fn(&mut PodFixture) -> Result<()>;
-    let ends: [(End, &str); 4] = [
-        (|fixture| fixture.resign("web-0"), "it was told to resign"),
-        (|fixture| fixture.stop("web-0"), "its sidecar was told to stop"),
-        (
-            |fixture| {
-                fixture.admin().delete_pod_within(&fixture.namespace, "web-0", 3600)?;
-                // The sidecar gets this change after the deletion.
-                fixture.admin().write_conditions(&fixture.namespace, "web-0", true, true)?;
-                fixture.sidecar("web-0")?.wait_for_log("the pod is ready")?;
-                fixture.stop("web-0")
-            },
-            "its pod is being deleted",
-        ),
-        (
-            |fixture| {
-                let crashed = json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}});
-                fixture.admin().write_container_state(&fixture.namespace, "web-0", &crashed, 0)
-            },
-            "the application is not healthy: container app: OOMKilled, exit code 137",
-        ),
-    ];
-    for (end, cause) in ends {
-        let mut fixture = election("etcd", "pod", &["web-0", "web-1"]).await?;
-        let first = fixture.wait_until_settled()?.term.1;
-        wait_for_note(&fixture, "web-0", &format!("web-0 became leader in term {first}"))?;
-        end(&mut fixture)?;
-        wait_for_note(&fixture, "web-0", &format!("web-0 stopped leading because {cause}"))?;
-        let term = fixture.sidecar("web-1")?.wait_until_leading()?;
-        let note = wait_for_note(&fixture, "web-1", &format!("web-1 became leader in term {term}: "))?;
-        // On a busy machine, etcd may show too late how the term ended.
-        let is_complete = note.contains("web-0 released its lock; nobody led for ");
-        ensure!((is_complete || note.contains("the term of web-0 is over")) && !note.contains("no longer"), "{note}");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_events_tell_of_an_outage_of_the_store() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE]).await?;
-    fixture.join("web-0")?;
-    let term = fixture.wait_until_settled()?.term.1;
-    fixture.proxy_to_etcd("web-0")?.cut_and_refuse();
-    wait_for_note(&fixture, "web-0", "web-0 stopped leading because it lost its connection to the store")?;
-    fixture.proxy_to_etcd("web-0")?.heal();
-    wait_for_note(&fixture, "web-0", &format!("web-0 became leader in term {term} again; nobody led for ")).map(drop)
-}
-
-/// The token of a pod ends with the pod, so the former leader may be unable to record anything.
-#[tokio::test]
-async fn after_a_forced_deletion_the_successor_says_that_the_pod_is_gone() -> Result<()> {
-    let mut fixture = election("etcd", "pod", &["web-0", "web-1"]).await?;
-    fixture.wait_until_settled()?;
-    fixture.admin().delete_pod(&fixture.namespace, "web-0")?;
-    fixture.terminate("web-0")?;
-    let note = wait_for_note(&fixture, "web-1", "web-1 became leader")?;
-    ensure!(note.ends_with("; the pod web-0 no longer exists"), "{note}");
     Ok(())
 }
 

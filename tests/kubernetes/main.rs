@@ -7,6 +7,7 @@ mod claims;
 mod conflicts;
 mod deletion_cost;
 mod diagnosis;
+mod event_causes;
 mod events;
 mod fixture;
 mod former_leaders;
