@@ -3,7 +3,7 @@
 //!
 //! A candidate that has read its lock looks for such pods (`conflicts.rs`). If there is none, it shows its lock and its
 //! store on its pod, looks again, and joins. So nobody waits for a pod that waits itself, or cannot use its store. Two pods
-//! can still miss each other. Then each sees the leader's label on the other when both lead, and the younger stands down.
+//! can still miss each other. Then each sees the leader's label on the other when both lead, and one stands down.
 
 use std::time::Duration;
 
@@ -33,8 +33,8 @@ const SLOW_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest pause between two patches that are refused. An upgrade updates the admission policy only after the pods.
 const REFUSED_PAUSE_MAX: Duration = Duration::from_secs(30);
-/// For each server of the store. A login and a read take about nine round trips.
-const STORE_TIMEOUT: Duration = Duration::from_secs(4);
+/// For each server of the store. It is long enough for a slow name server, a login and a read.
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs until the labeller has ended. That passes on in `second_leaders` each pod that seems to lead beside this one.
 pub(super) async fn run(
@@ -46,22 +46,25 @@ pub(super) async fn run(
 ) {
     let mut views = me.views.clone();
     let mut checker = LockChecker::new(me, pods, followed, reports);
-    let mut next = NextRound::When(has_read_lock);
+    let mut next = NextRound::First;
     loop {
         let is_due = async {
             match next {
+                NextRound::First => drop(views.wait_for(|view| has_read_lock(view)).await),
                 NextRound::After(pause) => sleep(pause).await,
-                NextRound::When(condition) => drop(views.wait_for(|view| condition(view)).await),
+                NextRound::Deferred => drop(timeout(LOOK_INTERVAL, views.wait_for(|view| could_lead(view))).await),
             }
         };
         tokio::select! {
             biased;
-            pod = second_leaders.recv() => match pod {
+            pod = second_leaders.recv() => {
+                let Some(pod) = pod else { return };
+                let view = checker.me.views.borrow();
                 // A leader that was replaced in its own store sees the same for a moment.
-                Some(pod) if checker.me.views.borrow().leads(clock::now()) => checker.conflicts.second_leader = pod.revision,
-                Some(_) => {}
-                None => return,
-            },
+                if let Some(lead) = view.lead.filter(|_| view.leads(clock::now())) {
+                    checker.conflicts.on_other_leader(pod, lead.term);
+                }
+            }
             () = is_due => {}
         }
         next = checker.check().await;
@@ -70,8 +73,11 @@ pub(super) async fn run(
 
 #[derive(Clone, Copy)]
 enum NextRound {
+    /// When the candidate has read its lock.
+    First,
     After(Duration),
-    When(fn(&View) -> bool),
+    /// As soon as the candidate could lead. Until then it keeps looking, because it grants named locks.
+    Deferred,
 }
 
 fn has_read_lock(view: &View) -> bool {
@@ -163,8 +169,11 @@ impl LockChecker {
     }
 
     fn may_join_unchecked(&self) -> bool {
-        self.result == LockCheck::Deferred
-            || (self.result == LockCheck::Pending && self.conflicts.highest_term.is_none())
+        match self.result {
+            LockCheck::Pending => self.conflicts.highest_term.is_none(),
+            LockCheck::Deferred => could_lead(&self.me.views.borrow()),
+            LockCheck::Passed | LockCheck::Failed(_) => false,
+        }
     }
 
     async fn round(&mut self) -> Result<NextRound, ApiFault> {
@@ -181,7 +190,7 @@ impl LockChecker {
             }
             if self.result != LockCheck::Pending && !could_lead(&self.me.views.borrow()) {
                 self.report(LockCheck::Deferred).await;
-                return Ok(NextRound::When(could_lead));
+                return Ok(NextRound::Deferred);
             }
         }
         self.standing = self.standing.max(Standing::Shown);
@@ -194,7 +203,7 @@ impl LockChecker {
         Ok(NextRound::After(if is_shown { Duration::MAX } else { self.refused_pauses.next_wait() }))
     }
 
-    /// Returns whether nothing is in the way. Otherwise it has told the candidate what is, if that is known.
+    /// Returns whether nothing is in the way. Otherwise it has told the candidate what is.
     async fn look(&mut self, own: &PodMetadata) -> Result<bool, ApiFault> {
         let conflict = self.conflicts.find(&mut self.pods, own, self.standing).await?;
         // A leader must not wait for the store before it stands down.
@@ -202,10 +211,14 @@ impl LockChecker {
             self.report(LockCheck::Failed(conflict)).await;
         }
         if self.conflicts.falling_token(self.floor).is_some() {
-            let surveyor = self.surveyor.get_or_insert_with(|| self.me.store.surveyor(STORE_TIMEOUT));
-            // The candidate reports a store that does not respond.
-            let Ok(token) = surveyor.token_floor().await else { return Ok(false) };
-            self.floor.token = token;
+            let is_first_try = self.surveyor.is_none();
+            match self.surveyor.get_or_insert_with(|| self.me.store.surveyor(STORE_TIMEOUT)).token_floor().await {
+                Ok(token) => self.floor.token = token,
+                Err(error) if is_first_try => {
+                    warn!(%error, "the store's revision cannot be read, so its next fencing token counts as too low");
+                }
+                Err(_) => {}
+            }
         }
         let falling_token = self.conflicts.falling_token(self.floor);
         self.surveyor.take_if(|_| falling_token.is_none());

@@ -175,28 +175,36 @@ mod slow {
         wait_for_reason(&mut fixture, "new", "other_lock", "the pod old-standby seems to use another store")
     }
 
-    /// Both pods have one address in common, as if its name had moved from one store to the other.
+    /// Both pods have one address in common, as if its name had moved to a copy of the store that has the old pod's lock.
     #[tokio::test]
-    async fn of_two_leaders_with_one_address_the_younger_stands_down_whichever_has_the_higher_term() -> Result<()> {
-        for ahead in ["a-old", "new"] {
+    async fn of_two_leaders_with_one_address_the_one_with_the_lower_term_stands_down() -> Result<()> {
+        for (ahead, behind, workload) in [("old", "new", "web-2"), ("new", "old", "web-2"), ("new", "old", "green-2")] {
             let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-            let other = EtcdServer::start_with(EtcdOptions::fast()).await?;
+            let copy = EtcdServer::start_with(EtcdOptions::fast()).await?;
             for _ in 0..20 {
-                if ahead == "new" { &other } else { &fixture.etcd }.put("/other", "value", 0).await?;
+                if ahead == "new" { &copy } else { &fixture.etcd }.put("/other", "value", 0).await?;
             }
             let with_common_address = |mut options: SidecarOptions| {
                 options.etcd_endpoints.push("http://127.0.0.1:1".to_owned());
                 options
             };
-            fixture.create(&pod_options("a-old").labelled(HASH, "1"))?;
-            fixture.start("a-old", with_common_address)?;
-            fixture.wait_for_role("a-old", Some("leader"))?;
-            let term = fixture.wait_for("a-old", |status, _| status == 200)?["term"].clone();
-            fixture.create(&pod_options("new").labelled(HASH, "2"))?;
-            fixture.start("new", |options| with_common_address(in_store(&other)(options)))?;
-            wait_for_reason(&mut fixture, "new", "other_lock", "the pod a-old")?;
-            fixture.wait_for_role("a-old", Some("leader"))?;
-            ensure!(fixture.wait_for("a-old", |status, _| status == 200)?["term"] == term, "{ahead}");
+            for (pod, revision, owner) in [("old", "1", "web-1"), ("new", "2", workload)] {
+                fixture.create(&pod_options(pod).labelled(HASH, revision))?;
+                set_owner(&fixture, pod, "ReplicaSet", owner)?;
+            }
+            fixture.start("old", with_common_address)?;
+            fixture.wait_for_role("old", Some("leader"))?;
+            let lease = copy.any_client().await?.lease_grant(600, None).await?.id();
+            let lock = fixture.etcd.get(&fixture.lock_key()).await?.unwrap_or_default();
+            copy.put(&fixture.lock_key(), &lock, lease).await?;
+            fixture.start("new", |options| with_common_address(in_store(&copy)(options)))?;
+            fixture.wait_for_role("new", Some("follower"))?;
+            copy.revoke(lease).await?;
+
+            wait_for_reason(&mut fixture, behind, "other_lock", &format!("the pod {ahead}"))?;
+            fixture.wait_for_role(ahead, Some("leader"))?;
+            leads(&fixture, ahead)?;
+            ensure!(fixture.times_logged(ahead, "leading:")? == 1, "{}", fixture.logs());
         }
         Ok(())
     }
@@ -255,6 +263,10 @@ mod slow {
             fixture.create(&pod_options("young").labelled(HASH, "1"))?;
             fixture.start("young", |options| options)?;
             leads(&fixture, "young")?;
+            if has_store {
+                // Otherwise both would grant the same named lock.
+                wait_for_reason(&mut fixture, "stuck", "other_lock", "the pod young")?;
+            }
 
             std::fs::write(folder.path().join("missing"), "")?;
             fixture.proxy_to_etcd("stuck")?.heal();

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 use support::etcd::{EtcdOptions, EtcdServer};
 use support::kubernetes::PodOptions;
@@ -56,6 +56,7 @@ fn probe(fixture: &mut PodFixture, pod: &str, path: &str) -> Result<u16> {
 
 pub fn passes(fixture: &mut PodFixture, pod: &str) -> Result<()> {
     wait_for(&format!("the probe of {pod} passes"), || Ok(probe(fixture, pod, GATE)? == 200))
+        .with_context(|| fixture.logs())
 }
 
 /// Returns the warning.
@@ -112,6 +113,7 @@ mod slow {
     use support::{Direction, Flow};
 
     use super::*;
+    use crate::fixture::TERM;
 
     #[tokio::test]
     async fn a_probe_that_has_never_succeeded_stops_a_rollout_also_to_another_election() -> Result<()> {
@@ -203,6 +205,14 @@ mod slow {
     async fn a_member_that_has_formed_its_own_cluster_stops_no_rollout() -> Result<()> {
         let mut fixture = with_old_leader(HASH).await?;
         let stray = EtcdServer::start_with(EtcdOptions::fast()).await?;
+        for _ in 0..20 {
+            fixture.etcd.put("/counter", "value", 0).await?;
+        }
+        let term = format!("0/{}", fixture.etcd.revision().await?);
+        fixture.create(&pod_options("old-standby").labelled(HASH, "1").annotated(TERM, &term))?;
+        let etcd_endpoints = fixture.options_for_etcd("old")?.etcd_endpoints;
+        fixture.start("old-standby", |options| SidecarOptions { etcd_endpoints, ..options })?;
+        fixture.wait_for_role("old-standby", Some("follower"))?;
         fixture.create(&pod_options("new").labelled(HASH, "2"))?;
         // The stray member is the first to respond.
         let members = ["old", "new"].map(|pod| fixture.proxy_to_etcd(pod));
@@ -213,9 +223,14 @@ mod slow {
             etcd_endpoints.push(format!("http://{}", member.address()));
         }
         let endpoints = format!("--etcd-endpoints={}", etcd_endpoints.join(","));
-        fixture.start("new", |options| SidecarOptions { etcd_endpoints, ..options })?;
+        let options = |options| SidecarOptions { etcd_endpoints: etcd_endpoints.clone(), ..options };
+        fixture.start("new", options)?;
         passes(&mut fixture, "new")?;
-        ensure!(fixture.times_logged("new", IS_HELD)? == 0);
+        // This one compares the old term with the store's revision, which is lower in the stray member.
+        fixture.create(&pod_options("other-lock").labelled(HASH, "3"))?;
+        fixture.start("other-lock", |it| options(it).with(&["--lock-key=/other"]))?;
+        passes(&mut fixture, "other-lock")?;
+        ensure!(fixture.times_logged("new", IS_HELD)? + fixture.times_logged("other-lock", IS_HELD)? == 0);
         let flags = [&*endpoints, "--election=test", "--namespace", &fixture.namespace];
         Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&flags], 0)?.has(
             "warning",

@@ -23,13 +23,9 @@ pub trait Surveyor: Send {
 
     /// A number that the next fencing token of this election will not be below. Unlike a survey, it stays true.
     ///
-    /// In etcd it is the store's revision. Files and PostgreSQL take their tokens from a clock, in milliseconds.
+    /// Files and PostgreSQL take their tokens from a clock, in milliseconds.
     fn token_floor(&mut self) -> StoreCall<'_, Revision> {
-        Box::pin(async {
-            let lock = self.survey_lock().await?.elections.pop().map(|election| election.lock).transpose()?;
-            let by_clock = Revision(clock::now().wall.unix_nanos() / 1_000_000);
-            Ok(if let Some(LockState::Keys(keys)) = lock { keys.revision } else { by_clock })
-        })
+        Box::pin(async { Ok(Revision(clock::now().wall.unix_nanos() / 1_000_000)) })
     }
 }
 

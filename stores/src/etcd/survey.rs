@@ -13,6 +13,7 @@ use super::cluster::Cluster;
 use super::endpoint::Endpoint;
 use super::error::{EtcdError, call_error, from_client_error, store_error};
 use super::keys::ElectionKeys;
+use super::one_store::compare;
 use super::pool::ATTEMPT_TIMEOUT;
 use super::probe::ask_version;
 use super::records::list;
@@ -24,7 +25,7 @@ use crate::contract::{
 };
 use crate::election::drop_second_keys;
 use crate::election::etcd::{Body, CallError, CallErrorKind, CandidateKey, Layout};
-use crate::ids::{Identity, LeaseId};
+use crate::ids::{Identity, LeaseId, Revision};
 use crate::input::{HumanDuration, check_election, check_namespace};
 use crate::lock_key::{DEFAULT_PREFIX, LockKeyName};
 
@@ -95,6 +96,17 @@ impl KeySurveyor {
 impl Surveyor for KeySurveyor {
     fn survey(&mut self, scope: SurveyScope) -> StoreCall<'_, Survey> {
         Box::pin(async move { Ok(self.read(scope).await?) })
+    }
+
+    /// The revision of the etcd in which a candidate would lead.
+    fn token_floor(&mut self) -> StoreCall<'_, Revision> {
+        Box::pin(async {
+            self.read(SurveyScope::Election).await?;
+            let first = &*self.endpoints[0];
+            let endpoint = compare(&self.endpoints, first).await.member.unwrap_or(first);
+            let keys = Reader { endpoint, timeout: self.timeout }.keys(&self.key).await;
+            Ok(keys.map_err(|error| store_error(&error, self.key.as_str()))?.revision)
+        })
     }
 }
 

@@ -18,7 +18,7 @@ use support::rig::{Fault, LockEnd, Plan, Scenario, block_on, run};
 use support::sidecar::Lock;
 use support::{Deck, Direction, Flow, Moment, PATIENCE, Proxy, figure};
 
-use crate::fixture::{ELECTION, LOCK, PodFixture, REPAIR_TIMEOUT, ROLE, TERM, judge_repair, pod_options};
+use crate::fixture::{ELECTION, LOCK, PodFixture, REPAIR_TIMEOUT, ROLE, STORE, TERM, judge_repair, pod_options};
 
 type Rig = support::rig::Rig<Labels>;
 
@@ -188,11 +188,12 @@ fn is_allowed(request: &LoggedRequest) -> bool {
             let metadata = &request.body["metadata"];
             let own = request.pod.as_deref() == Some(request.name.as_str());
             let labels = if own { &[ROLE, ELECTION, LOCK][..] } else { &[ROLE] };
+            let annotations = if own { &[TERM, STORE][..] } else { &[TERM] };
             keys(&request.body) == ["metadata"]
                 && keys(metadata).iter().all(|key| ["resourceVersion", "labels", "annotations"].contains(&key.as_str()))
                 && metadata["resourceVersion"].is_string()
                 && keys(&metadata["labels"]).iter().all(|key| labels.contains(&key.as_str()))
-                && keys(&metadata["annotations"]).iter().all(|key| key == TERM)
+                && keys(&metadata["annotations"]).iter().all(|key| annotations.contains(&key.as_str()))
                 && (own || metadata["labels"][ROLE].is_null())
         }
         _ => false,
