@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{Call, CallErrorKind, EtcdEffect, EtcdEvent, Operation};
 use bellwether_core::election::{
-    AppHealthCheck, Effect, EndpointHealth, Event, NotLeading, Notice, PublicState, Reason,
+    AppHealth, AppHealthCheck, Effect, EndpointHealth, Event, LockKind, NotLeading, Notice, PublicState, Reason,
+    Settings,
 };
 use bellwether_core::ids::{ClusterId, EndpointId, Identity};
 use bellwether_core::timings::TimingsRequest;
 
 use crate::etcd::EtcdModel;
 use crate::queue::queued;
-use crate::scene::{CandidateTest, HEDGE, K, ME, MILLI, NANO, R, RIVAL, RIVAL_LEASE, T};
+use crate::scene::{CandidateTest, HEDGE, K, ME, MILLI, NANO, R, RIVAL, RIVAL_LEASE, T, bare};
 
 /// Every 30 s, a probe asks a refused endpoint for its cluster ID.
 const PROBED_WITHIN: Duration = Duration::from_secs(31);
@@ -291,10 +292,29 @@ fn a_key_that_no_endpoint_shows_any_more_is_registered_again_at_once() {
 #[test]
 fn a_candidate_that_has_registered_in_the_smaller_store_starts_over_in_the_larger_one() {
     for (seed, other) in (0..4).flat_map(|seed| (0..3).map(move |other| (seed, other))) {
-        let mut scene = CandidateTest::with(TimingsRequest::default(), 3, seed);
-        scene.other_cluster = Some((EndpointId(other), same_id()));
-        scene.live(K);
-        assert!(scene.leads() && scene.my_lock().is_some(), "seed {seed}, endpoint {other}: {:?}", scene.view());
+        for store in [same_id(), another_cluster()] {
+            let mut scene = CandidateTest::with(TimingsRequest::default(), 3, seed);
+            scene.other_cluster = Some((EndpointId(other), store));
+            scene.live(K);
+            assert!(scene.leads() && scene.my_lock().is_some(), "seed {seed}, endpoint {other}: {:?}", scene.view());
+        }
+    }
+}
+
+/// It has no key while it waits, so it cannot tell the stores apart.
+#[test]
+fn a_candidate_whose_application_starts_late_leads_in_the_larger_store() {
+    for (seed, other) in (0..4).flat_map(|seed| (0..3).map(move |other| (seed, other))) {
+        for store in [same_id(), another_cluster()] {
+            let settings = Settings::bare(Identity::new(ME), bare().timings, LockKind::etcd(3), seed);
+            let mut scene = CandidateTest::of(Settings { application: AppHealthCheck::Checked, ..settings });
+            (0..500).for_each(|_| scene.etcd.write_other_key());
+            scene.other_cluster = Some((EndpointId(other), store));
+            scene.live(PROBED_WITHIN * 2);
+            scene.event(Event::AppHealth(AppHealth::Healthy));
+            scene.live(K);
+            assert!(scene.leads() && scene.my_lock().is_some(), "seed {seed}, endpoint {other}: {:?}", scene.view());
+        }
     }
 }
 

@@ -22,11 +22,13 @@ use crate::time::{ClockReading, Instant};
 pub struct StoreComparison {
     agreement: StoreAgreement,
     start_over_not_before: Instant,
+    /// Whether a key of this candidate has ever shown that its store is the right one.
+    has_agreed: bool,
 }
 
 impl StoreComparison {
     pub const fn new(now: Instant) -> Self {
-        Self { agreement: StoreAgreement::Pending, start_over_not_before: now }
+        Self { agreement: StoreAgreement::Pending, start_over_not_before: now, has_agreed: false }
     }
 
     pub const fn agreement(&self) -> StoreAgreement {
@@ -42,7 +44,15 @@ impl EtcdLock {
 
     pub fn compare_stores(&mut self, now: ClockReading) {
         let timeout = self.lease_ttl();
-        self.damage.comparison.agreement = self.endpoints.agreement(now.boot, timeout);
+        let agreement = match self.endpoints.agreement(now.boot, timeout) {
+            // Without a key, the cluster ids are all that can be compared.
+            StoreAgreement::Disagreed if self.has_never_registered() && self.endpoints.has_mostly_pinned_cluster() => {
+                StoreAgreement::Pending
+            }
+            agreement => agreement,
+        };
+        self.damage.comparison.agreement = agreement;
+        self.damage.comparison.has_agreed |= agreement == StoreAgreement::Agreed && self.place().is_some();
         if Sabotage::NoStoreCheck.is_on() {
             self.damage.comparison.agreement = StoreAgreement::Agreed;
             return;
@@ -61,6 +71,11 @@ impl EtcdLock {
         }
         self.choose_another_store(now);
         self.stay_out_of_several_stores(now);
+    }
+
+    /// An application that is still starting keeps its candidate out of the line.
+    const fn has_never_registered(&self) -> bool {
+        !self.own_key.was_in_line() && !self.damage.comparison.has_agreed
     }
 
     /// Whether this candidate has compared the stores with a key, and may have left the queue because they differ.
@@ -172,15 +187,16 @@ impl EtcdLock {
         self.forget_ahead();
     }
 
-    /// A candidate that is still starting is not bound to a store. It starts over at another endpoint if the store in
-    /// which it has registered does not respond any more, or if most endpoints belong to another store.
+    /// A candidate is bound to a store only once its key has shown that this is the right one. Until then it starts over
+    /// at another endpoint if most endpoints belong to another store, or if the store with its key does not respond any more.
     fn choose_another_store(&mut self, now: ClockReading) {
         let has_compared = self.can_compare_stores() || self.has_found_several_stores();
-        let may = self.link.is_starting() && has_compared && now.boot >= self.damage.comparison.start_over_not_before;
+        let is_first_key = has_compared && self.link.is_standing_by() && !self.damage.comparison.has_agreed;
+        let may = (self.link.is_starting() || is_first_key) && now.boot >= self.damage.comparison.start_over_not_before;
         if !may || !self.endpoints.has_other_store() {
             return;
         }
-        let is_gone = self.endpoints.own_store_endpoint(now.boot, self.lease_ttl()).is_err();
+        let is_gone = has_compared && self.endpoints.own_store_endpoint(now.boot, self.lease_ttl()).is_err();
         if is_gone || self.endpoints.has_mostly_other_store() {
             self.start_over(now);
         }
@@ -212,10 +228,14 @@ impl EtcdLock {
     }
 
     /// Whether data from this endpoint belongs to the store in which this candidate is registered. With several
-    /// endpoints, the candidate cannot know this before it has registered for the first time.
+    /// endpoints, the candidate cannot know this before it has registered for the first time. If it has to wait for
+    /// that, it relies on the endpoint through which it will register.
     pub(super) fn is_from_own_store(&self, source_endpoint: Option<EndpointId>) -> bool {
         if self.link.is_starting() && self.etcd.endpoints > 1 && self.place().is_none() {
             return false;
+        }
+        if self.has_never_registered() && source_endpoint.is_some() && self.etcd.endpoints > 1 {
+            return source_endpoint == self.endpoints.preferred();
         }
         source_endpoint.map_or(!self.endpoints.has_other_store(), |endpoint| self.endpoints.is_trusted(endpoint))
     }

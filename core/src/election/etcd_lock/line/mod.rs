@@ -202,7 +202,8 @@ impl EtcdLock {
             Registration::Registered { .. } => self.damage.agreement() == StoreAgreement::Agreed,
             Registration::None => {
                 let stays_out = !self.may_lead() || self.queue.yields_as_job();
-                stays_out && !self.endpoints.has_other_store() && !self.link.desired.is_lock_check_pending
+                let has_store = !self.endpoints.has_other_store() || self.endpoints.has_mostly_pinned_cluster();
+                stays_out && has_store && !self.link.desired.is_lock_check_pending
             }
             Registration::Taken { .. } | Registration::Leaving { .. } => false,
         };

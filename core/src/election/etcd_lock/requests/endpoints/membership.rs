@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{EndpointPool, EndpointState, PROBE_INTERVAL_FAILING};
+use super::{EndpointPool, EndpointState, PROBE_INTERVAL_AT_START, PROBE_INTERVAL_FAILING};
 use crate::election::view::EndpointHealth;
 use crate::ids::EndpointId;
 use crate::time::Instant;
@@ -155,6 +155,11 @@ impl EndpointPool {
         self.count(EndpointStore::Other) * 2 > self.list.len()
     }
 
+    /// Whether more than half of the endpoints respond with the pinned cluster id, and are not known as another store's.
+    pub fn has_mostly_pinned_cluster(&self) -> bool {
+        self.list.iter().filter(|endpoint| endpoint.is_responding()).count() * 2 > self.list.len()
+    }
+
     /// Allows the use of an endpoint that belonged to another store.
     pub fn readmit(&mut self, id: EndpointId) {
         let endpoint = &mut self.list[id.0];
@@ -171,12 +176,15 @@ impl EndpointPool {
         }
     }
 
-    /// Forgets everything about the endpoints, and prefers the next one.
+    /// Forgets everything about the endpoints, and turns to those of another store. They are probed first, because the
+    /// first endpoint that responds is used, and an empty etcd with one member is the fastest.
     pub fn start_over(&mut self, now: Instant) {
-        self.cluster = None;
-        self.preferred = (self.preferred + 1) % self.list.len();
+        self.cluster = self.other_cluster.take();
+        let is_other = |endpoint: &EndpointState| endpoint.store == EndpointStore::Other;
+        let mut next = (1..=self.list.len()).map(|step| (self.preferred + step) % self.list.len());
+        self.preferred = next.find(|place| is_other(&self.list[*place])).unwrap_or(self.preferred);
         for endpoint in &mut self.list {
-            *endpoint = EndpointState::new(now);
+            *endpoint = EndpointState::new(if is_other(endpoint) { now } else { now.after(PROBE_INTERVAL_AT_START) });
         }
     }
 }

@@ -28,6 +28,8 @@ pub struct EndpointPool {
     list: Vec<EndpointState>,
     preferred: usize,
     cluster: Option<ClusterId>,
+    /// The last cluster id for which an endpoint was refused.
+    other_cluster: Option<ClusterId>,
 }
 
 #[derive(Clone, Debug)]
@@ -104,7 +106,7 @@ impl EndpointPool {
     pub fn new(now: Instant, count: usize, random: &mut Random) -> Self {
         assert!(count > 0, "a configuration has at least one endpoint");
         let preferred = usize::try_from(random.below(count as u64)).expect("below a usize");
-        Self { list: vec![EndpointState::new(now); count], preferred, cluster: None }
+        Self { list: vec![EndpointState::new(now); count], preferred, cluster: None, other_cluster: None }
     }
 
     pub fn views(&self) -> Vec<EndpointView> {
@@ -171,6 +173,7 @@ impl EndpointPool {
             endpoint.view.health = EndpointHealth::Answering;
         } else {
             endpoint.refuse();
+            self.other_cluster = Some(cluster);
         }
         pinned == cluster
     }
