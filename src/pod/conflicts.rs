@@ -44,7 +44,7 @@ pub(super) struct Conflicts {
     epoch: Epoch,
     runs_command: bool,
     /// A pod of this revision has led at the same time as this candidate, so it has another store whatever it shows.
-    second_leader: Option<TemplateRevision>,
+    pub(super) second_leader: Option<TemplateRevision>,
     /// The highest term of the pods that this candidate has waited for, and the pod that had it.
     pub(super) highest_term: Option<(Term, String)>,
 }
@@ -52,13 +52,6 @@ pub(super) struct Conflicts {
 impl Conflicts {
     pub(super) const fn new(epoch: Epoch, runs_command: bool) -> Self {
         Self { epoch, runs_command, second_leader: None, highest_term: None }
-    }
-
-    /// Notes a pod that has the leader's label while this candidate leads `term`. In one store, its term would be lower.
-    pub(super) fn on_other_leader(&mut self, pod: PodMetadata, term: Term) {
-        if pod.seen_term >= Some(term) {
-            self.second_leader = pod.revision;
-        }
     }
 
     /// Finds a pod to wait for.
@@ -80,24 +73,23 @@ impl Conflicts {
             let found = pods.sample(&format!("{of_other_revisions},{}", labels.lock_key)).await?;
             others.extend(found.into_iter().filter(|pod| own.is_other_revision(pod)));
         }
-        if let Some(revision) = self.second_leader.as_ref().filter(|it| Some(*it) != own.revision.as_ref()) {
-            others.extend(pods.sample(&format!("{in_election},{}", revision.same())).await?);
+        self.second_leader.take_if(|it| Some(&*it) == own.revision.as_ref());
+        if let Some(revision) = &self.second_leader {
+            others.extend(pods.sample(&format!("{in_election},{},{}", revision.same(), labels.lock_key)).await?);
         }
         let mut conflict = None;
         for pod in &others {
-            let has_other_lock = pod.has_other_lock(&labels);
-            let has_other_addresses = own.is_other_revision(pod) && pod.has_other_addresses(&labels);
-            // Only the leader with the lower term finds out about this one, so it gives way even if it is the older.
-            let is_second_leader =
-                !has_other_lock && !has_other_addresses && pod.revision.is_some() && pod.revision == self.second_leader;
-            let standing = if is_second_leader { standing.min(Standing::Shown) } else { standing };
+            let is_second_leader = pod.revision.is_some() && pod.revision == self.second_leader;
+            // In a copy of the store, that pod has succeeded this one and written its term here. It cannot notice more.
+            let is_superseded = is_second_leader && pod.seen_term == own.seen_term;
+            let standing = if is_superseded { standing.min(Standing::Shown) } else { standing };
             if !standing.gives_way(own, pod, pod.leads(&labels)) {
                 continue;
             }
             let cause = match pod.seen_term.map(|term| term.epoch).filter(|epoch| *epoch > self.epoch) {
                 Some(epoch) => ConflictCause::HigherEpoch(epoch),
-                None if has_other_lock => ConflictCause::OtherLock,
-                None if has_other_addresses || is_second_leader => ConflictCause::OtherStore,
+                None if pod.has_other_lock(&labels) => ConflictCause::OtherLock,
+                None if pod.has_other_addresses(&labels) || is_second_leader => ConflictCause::OtherStore,
                 None => continue,
             };
             self.highest_term = self.highest_term.take().max(pod.seen_term.map(|term| (term, pod.name.clone())));

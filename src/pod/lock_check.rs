@@ -57,14 +57,12 @@ pub(super) async fn run(
         };
         tokio::select! {
             biased;
-            pod = second_leaders.recv() => {
-                let Some(pod) = pod else { return };
-                let view = checker.me.views.borrow();
+            pod = second_leaders.recv() => match pod {
                 // A leader that was replaced in its own store sees the same for a moment.
-                if let Some(lead) = view.lead.filter(|_| view.leads(clock::now())) {
-                    checker.conflicts.on_other_leader(pod, lead.term);
-                }
-            }
+                Some(pod) if checker.me.views.borrow().leads(clock::now()) => checker.conflicts.second_leader = pod.revision,
+                Some(_) => {}
+                None => return,
+            },
             () = is_due => {}
         }
         next = checker.check().await;
@@ -179,6 +177,10 @@ impl LockChecker {
     async fn round(&mut self) -> Result<NextRound, ApiFault> {
         let limit = if self.may_join_unchecked() { FIRST_RESPONSE_TIMEOUT } else { Duration::MAX };
         let mut own = within(limit, self.followed.latest()).await?;
+        if self.conflicts.second_leader.is_some() {
+            // The follower may not have seen yet what that leader has written.
+            own = self.pods.read_own().await?;
+        }
         let is_replaced = *self.uid.get_or_insert_with(|| own.uid.clone()) != own.uid;
         if let LabelPlan::Foreign(_) = own.plan_for_lock(self.pods.labels(), true) {
             self.report(LockCheck::Passed).await;
@@ -206,8 +208,10 @@ impl LockChecker {
     /// Returns whether nothing is in the way. Otherwise it has told the candidate what is.
     async fn look(&mut self, own: &PodMetadata) -> Result<bool, ApiFault> {
         let conflict = self.conflicts.find(&mut self.pods, own, self.standing).await?;
-        // A leader must not wait for the store before it stands down.
-        if let Some(conflict) = conflict.clone().filter(|_| self.result == LockCheck::Passed) {
+        // A candidate that may act must not wait for the store before it stops.
+        if let Some(conflict) = conflict.clone()
+            && matches!(self.result, LockCheck::Passed | LockCheck::Deferred)
+        {
             self.report(LockCheck::Failed(conflict)).await;
         }
         if self.conflicts.falling_token(self.floor).is_some() {

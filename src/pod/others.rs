@@ -177,9 +177,11 @@ impl OtherPods {
     async fn remove_label(&mut self, pods: &mut Pods, mut pod: PodMetadata, term: Term) -> Result<Removal, ApiFault> {
         let had_label = pod.leads(pods.labels());
         let is_other_revision = had_label && pod.revision.is_some() && pod.revision != self.revision;
-        let may_use_other_store = is_other_revision && pod.has_other_addresses(pods.labels());
-        let is_ahead = is_other_revision && pod.seen_term >= Some(term);
-        if may_use_other_store || is_ahead || (had_label && pod.has_other_lock(pods.labels())) {
+        let is_predecessor = self.predecessor.as_ref().is_some_and(|it| it.as_str() == pod.name);
+        let may_use_other_store = is_other_revision && !is_predecessor;
+        // With this candidate's store, no other pod could have a higher term, or would want its label back.
+        let is_second_leader = pod.seen_term > Some(term) || self.unlabelled.contains(&pod.name);
+        if (is_other_revision && is_second_leader) || (had_label && pod.has_other_lock(pods.labels())) {
             // If the channel is full, a check for another lock is already due.
             self.to_lock_check.try_send(pod.clone()).ok();
         }

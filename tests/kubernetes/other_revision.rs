@@ -175,10 +175,16 @@ mod slow {
         wait_for_reason(&mut fixture, "new", "other_lock", "the pod old-standby seems to use another store")
     }
 
-    /// Both pods have one address in common, as if its name had moved to a copy of the store that has the old pod's lock.
+    /// Both pods have one address in common, as if its name had moved to another store, or to a copy with the old pod's lock.
     #[tokio::test]
-    async fn of_two_leaders_with_one_address_the_one_with_the_lower_term_stands_down() -> Result<()> {
-        for (ahead, behind, workload) in [("old", "new", "web-2"), ("new", "old", "web-2"), ("new", "old", "green-2")] {
+    async fn of_two_leaders_with_one_address_one_stands_down() -> Result<()> {
+        for (ahead, is_copy, workload, [stays, stands_down]) in [
+            ("a-old", false, "web-2", ["a-old", "new"]),
+            ("new", false, "web-2", ["a-old", "new"]),
+            ("new", false, "green-2", ["a-old", "new"]),
+            ("a-old", true, "web-2", ["a-old", "new"]),
+            ("new", true, "web-2", ["new", "a-old"]),
+        ] {
             let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
             let copy = EtcdServer::start_with(EtcdOptions::fast()).await?;
             for _ in 0..20 {
@@ -188,23 +194,25 @@ mod slow {
                 options.etcd_endpoints.push("http://127.0.0.1:1".to_owned());
                 options
             };
-            for (pod, revision, owner) in [("old", "1", "web-1"), ("new", "2", workload)] {
+            for (pod, revision, owner) in [("a-old", "1", "web-1"), ("new", "2", workload)] {
                 fixture.create(&pod_options(pod).labelled(HASH, revision))?;
                 set_owner(&fixture, pod, "ReplicaSet", owner)?;
             }
-            fixture.start("old", with_common_address)?;
-            fixture.wait_for_role("old", Some("leader"))?;
+            fixture.start("a-old", with_common_address)?;
+            fixture.wait_for_role("a-old", Some("leader"))?;
             let lease = copy.any_client().await?.lease_grant(600, None).await?.id();
-            let lock = fixture.etcd.get(&fixture.lock_key()).await?.unwrap_or_default();
-            copy.put(&fixture.lock_key(), &lock, lease).await?;
+            if is_copy {
+                let lock = fixture.etcd.get(&fixture.lock_key()).await?.unwrap_or_default();
+                copy.put(&fixture.lock_key(), &lock, lease).await?;
+            }
             fixture.start("new", |options| with_common_address(in_store(&copy)(options)))?;
-            fixture.wait_for_role("new", Some("follower"))?;
+            fixture.sidecar("new")?.wait_for_log("standby:")?;
             copy.revoke(lease).await?;
 
-            wait_for_reason(&mut fixture, behind, "other_lock", &format!("the pod {ahead}"))?;
-            fixture.wait_for_role(ahead, Some("leader"))?;
-            leads(&fixture, ahead)?;
-            ensure!(fixture.times_logged(ahead, "leading:")? == 1, "{}", fixture.logs());
+            wait_for_reason(&mut fixture, stands_down, "other_lock", &format!("the pod {stays}"))?;
+            fixture.wait_for_role(stays, Some("leader"))?;
+            leads(&fixture, stays)?;
+            ensure!(fixture.times_logged(stays, "leading:")? == 1, "{}", fixture.logs());
         }
         Ok(())
     }

@@ -318,6 +318,23 @@ fn a_candidate_whose_application_starts_late_leads_in_the_larger_store() {
     }
 }
 
+/// The standby follows the only endpoint that still reaches the old store.
+#[test]
+fn a_standby_without_a_key_does_not_lead_in_a_larger_store_that_is_behind() {
+    for seed in 0..4 {
+        let settings = Settings::bare(Identity::new(ME), bare().timings, LockKind::etcd(3), seed);
+        let mut scene = CandidateTest::of(Settings { application: AppHealthCheck::Checked, ..settings });
+        (0..500).for_each(|_| scene.etcd.write_other_key());
+        scene.live(PROBED_WITHIN);
+        let old = std::mem::replace(&mut scene.etcd, another_cluster());
+        scene.other_cluster = Some((EndpointId(0), old));
+        scene.live(PROBED_WITHIN);
+        scene.event(Event::AppHealth(AppHealth::Healthy));
+        scene.live(T * 3);
+        assert!(!scene.leads() && scene.view().ability.blocked().is_some(), "seed {seed}: {:?}", scene.view());
+    }
+}
+
 /// Both stores are slow, so each call is hedged to the other one. Both are new, so their revisions are the same.
 #[test]
 fn a_key_that_was_hedged_into_both_stores_does_not_make_them_one() {

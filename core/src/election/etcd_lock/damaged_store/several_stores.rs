@@ -188,14 +188,14 @@ impl EtcdLock {
     }
 
     /// A candidate is bound to a store only once its key has shown that this is the right one. Until then it starts over
-    /// at another endpoint if most endpoints belong to another store, or if the store with its key does not respond any more.
+    /// if most endpoints belong to another store. One that is still starting also leaves a store that has fallen silent.
     fn choose_another_store(&mut self, now: ClockReading) {
-        let has_compared = self.can_compare_stores() || self.has_found_several_stores();
-        let is_first_key = has_compared && self.link.is_standing_by() && !self.damage.comparison.has_agreed;
-        let may = (self.link.is_starting() || is_first_key) && now.boot >= self.damage.comparison.start_over_not_before;
+        let is_unbound = self.link.is_starting() || (self.link.is_standing_by() && !self.damage.comparison.has_agreed);
+        let may = is_unbound && self.etcd.endpoints > 1 && now.boot >= self.damage.comparison.start_over_not_before;
         if !may || !self.endpoints.has_other_store() {
             return;
         }
+        let has_compared = self.link.is_starting() && (self.can_compare_stores() || self.has_found_several_stores());
         let is_gone = has_compared && self.endpoints.own_store_endpoint(now.boot, self.lease_ttl()).is_err();
         if is_gone || self.endpoints.has_mostly_other_store() {
             self.start_over(now);
@@ -212,7 +212,12 @@ impl EtcdLock {
         self.direct.give_up_probes();
         self.direct.give_up_store_checks();
         self.endpoints.start_over(now.boot);
+        // A standby has followed its store. If the larger one is behind, it may have replaced that store.
+        let history = self.link.is_standing_by().then(|| self.damage.history.clone());
         self.forget_store();
+        if let Some(history) = history {
+            self.damage.history = history;
+        }
         self.reads.read_at(now.boot);
     }
 

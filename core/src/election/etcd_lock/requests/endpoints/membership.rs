@@ -179,10 +179,14 @@ impl EndpointPool {
     /// Forgets everything about the endpoints, and turns to those of another store. They are probed first, because the
     /// first endpoint that responds is used, and an empty etcd with one member is the fastest.
     pub fn start_over(&mut self, now: Instant) {
-        self.cluster = self.other_cluster.take();
         let is_other = |endpoint: &EndpointState| endpoint.store == EndpointStore::Other;
-        let mut next = (1..=self.list.len()).map(|step| (self.preferred + step) % self.list.len());
-        self.preferred = next.find(|place| is_other(&self.list[*place])).unwrap_or(self.preferred);
+        let members =
+            |of: &EndpointState| self.list.iter().filter(|it| is_other(it) && it.cluster == of.cluster).count();
+        // Of equals, the last one wins. That is the next in the list, so that each gets its turn.
+        let places = (1..=self.list.len()).rev().map(|step| (self.preferred + step) % self.list.len());
+        let next = places.filter(|place| is_other(&self.list[*place])).max_by_key(|place| members(&self.list[*place]));
+        self.preferred = next.unwrap_or(self.preferred);
+        self.cluster = self.list[self.preferred].cluster;
         for endpoint in &mut self.list {
             *endpoint = EndpointState::new(if is_other(endpoint) { now } else { now.after(PROBE_INTERVAL_AT_START) });
         }

@@ -28,14 +28,14 @@ pub struct EndpointPool {
     list: Vec<EndpointState>,
     preferred: usize,
     cluster: Option<ClusterId>,
-    /// The last cluster id for which an endpoint was refused.
-    other_cluster: Option<ClusterId>,
 }
 
 #[derive(Clone, Debug)]
 struct EndpointState {
     view: EndpointView,
     store: EndpointStore,
+    /// The cluster id in its last response.
+    cluster: Option<ClusterId>,
     /// Whether the endpoint has ever responded to a probe. Before that, it gets no other requests.
     is_known: bool,
     /// Since when the endpoint has been failing; `None` if it responds.
@@ -50,6 +50,7 @@ impl EndpointState {
         Self {
             view: EndpointView { health: EndpointHealth::Unknown, version: None },
             store: EndpointStore::Unchecked,
+            cluster: None,
             is_known: false,
             silent_since: None,
             probe_at: now,
@@ -106,7 +107,7 @@ impl EndpointPool {
     pub fn new(now: Instant, count: usize, random: &mut Random) -> Self {
         assert!(count > 0, "a configuration has at least one endpoint");
         let preferred = usize::try_from(random.below(count as u64)).expect("below a usize");
-        Self { list: vec![EndpointState::new(now); count], preferred, cluster: None, other_cluster: None }
+        Self { list: vec![EndpointState::new(now); count], preferred, cluster: None }
     }
 
     pub fn views(&self) -> Vec<EndpointView> {
@@ -168,12 +169,11 @@ impl EndpointPool {
     pub fn note_response(&mut self, id: EndpointId, cluster: ClusterId) -> bool {
         let pinned = *self.cluster.get_or_insert(cluster);
         let endpoint = &mut self.list[id.0];
-        endpoint.silent_since = None;
+        (endpoint.silent_since, endpoint.cluster) = (None, Some(cluster));
         if pinned == cluster {
             endpoint.view.health = EndpointHealth::Answering;
         } else {
             endpoint.refuse();
-            self.other_cluster = Some(cluster);
         }
         pinned == cluster
     }
