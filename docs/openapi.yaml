@@ -1953,7 +1953,7 @@ components:
           description: >-
             Present while this sidecar leads, but no Kubernetes Service sends requests to its pod. With `not_ready`, the pod is not ready
             (known only with `--app-health pod`). With the other values, the pod has lacked the leader's label for 40 seconds, because the
-            API server refuses the patch (`label_refused`), because the pod's annotation has a higher term (`higher_term`), or for another
+            API server refuses a request (`label_refused`), because the pod's annotation has a higher term (`higher_term`), or for another
             cause (`label_missing`).
           enum: [not_ready, label_missing, label_refused, higher_term]
         deputy: &deputy

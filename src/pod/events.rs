@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::follower::FollowedPod;
+use super::labeller::UpdateReceiver;
 use super::metadata::PodMetadata;
 use super::pods::{Pods, Selection};
 use crate::clock;
@@ -68,26 +69,17 @@ pub(super) async fn post(
     mut pods: Pods,
     identity: Identity,
     mut followed: FollowedPod,
+    mut updates: UpdateReceiver,
     mut waiting: mpsc::Receiver<PendingEvent>,
 ) {
     // The pod is remembered before an event needs it, because it cannot be read any more after a forced deletion.
-    let mut own = None;
-    loop {
-        let mut pending_event = tokio::select! {
-            biased;
-            pod = followed.first(), if own.is_none() => {
-                own = Some(pod);
-                continue;
-            }
-            next = waiting.recv() => match next {
-                Some(pending_event) => pending_event,
-                None => return,
-            },
-        };
-        let pod = match &own {
-            Some(pod) => pod,
-            None => own.insert(followed.first().await),
-        };
+    let pod = tokio::select! {
+        biased;
+        pod = followed.first() => pod,
+        // A sidecar that has never read its pod does not wait for it at its exit.
+        _closed = updates.wait_for(|_| false) => return,
+    };
+    while let Some(mut pending_event) = waiting.recv().await {
         // The token of a pod ends with the pod, so after a forced deletion only the successor can tell of it.
         if let Some(former) = pending_event.predecessor.take().filter(|_| identity.as_str() == pod.name)
             && check_pod_name(former.as_str()).is_ok()
@@ -95,7 +87,7 @@ pub(super) async fn post(
         {
             pending_event.note = format!("{}; the pod {former} no longer exists", pending_event.note);
         }
-        create(&mut pods, &event(&pending_event, &identity, pod)).await;
+        create(&mut pods, &event(&pending_event, &identity, &pod)).await;
     }
 }
 

@@ -175,7 +175,7 @@ impl LabelTasks {
         let mut tasks = JoinSet::new();
         let labeller = Labeller::new(pods(), followed.clone(), to_driver.clone(), to_cost_keeper, to_lock_check);
         tasks.spawn(labeller::run(labeller, updates));
-        tasks.spawn(events::post(pods(), me.identity.clone(), followed.clone(), waiting_events));
+        tasks.spawn(events::post(pods(), me.identity.clone(), followed.clone(), wanted.subscribe(), waiting_events));
         tasks.spawn(cost_keeper::run(pods(), labelled));
         if me.part == Participation::Candidate {
             tasks.spawn(lock_check::run(me, pods(), followed, to_driver.clone(), second_leaders));

@@ -2,10 +2,11 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
-use support::wait_for_some;
+use support::ports::free_loopback_address;
+use support::{wait_for, wait_for_some};
 
 use crate::events::notes;
-use crate::fixture::{LONG_LEASE, PodFixture};
+use crate::fixture::{LONG_LEASE, PodFixture, pod_options};
 use crate::readiness::election;
 
 /// Waits for an event on a pod whose note begins with these words, and returns the note.
@@ -77,5 +78,26 @@ async fn after_a_forced_deletion_the_successor_says_that_the_pod_is_gone() -> Re
     fixture.terminate("web-0")?;
     let note = wait_for_note(&fixture, "web-1", "web-1 became leader")?;
     ensure!(note.ends_with("; the pod web-0 no longer exists"), "{note}");
+    Ok(())
+}
+
+/// A successor that was not the deputy needs a few seconds to find out who has released the lock.
+#[tokio::test]
+async fn after_a_release_by_the_deputy_another_successor_says_that_the_leader_fell_silent() -> Result<()> {
+    let mut fixture = PodFixture::shared(&[&["--lease-ttl=5m", "--failover-time=3s", "--advertise=127.0.0.1"]]).await?;
+    for (pod, priority) in [("web-0", "--priority=0"), ("web-1", "--priority=0"), ("web-2", "--priority=1")] {
+        fixture.create(&pod_options(pod))?;
+        let port = format!("--heartbeat-port={}", free_loopback_address()?);
+        fixture.start(pod, |options| options.with(&[&port, priority]))?;
+        fixture.wait_for_role(pod, Some(if pod == "web-0" { "leader" } else { "follower" }))?;
+        let leader = fixture.sidecar("web-0")?;
+        let has_deputy = || Ok(leader.metric(r#"bellwether_deputy_state{state="same_machine"}"#)? == Some(1.0));
+        if pod == "web-1" {
+            wait_for("web-1 is the deputy", has_deputy)?;
+        }
+    }
+    fixture.sidecar("web-0")?.kill9()?;
+    let note = wait_for_note(&fixture, "web-2", "web-2 became leader")?;
+    ensure!(note.contains("web-0 fell silent"), "{note}");
     Ok(())
 }

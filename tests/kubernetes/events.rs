@@ -124,6 +124,9 @@ async fn events_of_an_outage_are_limited_and_sent_once_afterwards_with_their_ori
             fixture.wait_for(pods[next], |status, _| status == 200)?;
         }
     }
+    // The last event waits until its sidecar knows how the term before has ended.
+    let leader = fixture.sidecar("web-0")?;
+    wait_for("the end of the last term", || Ok(leader.status()?["recent_terms"][1]["ended"].is_string()))?;
     let healed = Timestamp::now();
     fixture.proxies().for_each(Proxy::heal);
     fixture.wait_until_settled()?;

@@ -91,7 +91,7 @@ pub enum PodFault {
     NotReady,
     /// The pod lacks the leader's label, for another cause than the two below.
     LabelMissing,
-    /// The pod lacks the label, because the API server refuses the patch.
+    /// The pod lacks the label, because the API server refuses a request.
     LabelRefused,
     /// The pod lacks the label, because its annotation has a higher term than the leader's.
     HigherTerm,
@@ -115,7 +115,7 @@ impl PodFault {
                  sidecar's log has the cause and the fix, such as an API server that it cannot reach"
             }
             Self::LabelRefused => {
-                "the leader's pod lacks the leader's label, because the API server refuses the patch; apply the Role and \
+                "the leader's pod lacks the leader's label, because the API server refuses a request; apply the Role and \
                  the admission policies that belong to this pod's settings"
             }
             Self::HigherTerm => {

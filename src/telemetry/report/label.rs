@@ -136,7 +136,7 @@ impl LabelReporter {
         let (what, decides_who_leads) = match fault.operation {
             ApiOperation::Event => ("events are not created", false),
             ApiOperation::DeletionCost => ("a ReplicaSet that shrinks may remove the leader's pod first", false),
-            ApiOperation::LockLabel => ("other pods cannot see which lock this pod uses", false),
+            ApiOperation::LockLabel => ("other pods may not see which store or lock this pod uses", false),
             ApiOperation::LockCheck => ("pods with another lock cannot be found", true),
             ApiOperation::Status => ("the pod's state cannot be read, and its last known state stays valid", true),
             ApiOperation::Lease => ("the lock cannot be read, renewed or claimed", true),

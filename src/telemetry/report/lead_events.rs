@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use super::terms::{end_sentence, leaderless_sentence, rounded};
 use super::transition::why_ended;
+use crate::election::etcd::REVOKE_WAIT;
 use crate::election::{Notice, PublicState, Reason, RecentTerm, TermEnd, View};
 use crate::ids::{Identity, Term};
 use crate::pod::PendingEvent;
 use crate::time::{ClockReading, Instant};
 
-/// How long the event of a new leader waits to learn how the last term ended. In etcd that takes a few requests.
-const VERDICT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the event of a new leader waits to learn how the last term ended. In etcd that takes a few requests,
+/// and after a release by a deputy also a wait between two of them.
+const VERDICT_TIMEOUT: Duration = REVOKE_WAIT.saturating_add(Duration::from_secs(3));
 
 /// Turns the notices of a candidate into these events.
 #[derive(Debug)]

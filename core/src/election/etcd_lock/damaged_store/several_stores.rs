@@ -44,13 +44,12 @@ impl EtcdLock {
 
     pub fn compare_stores(&mut self, now: ClockReading) {
         let timeout = self.lease_ttl();
-        let agreement = match self.endpoints.agreement(now.boot, timeout) {
-            // Without a key, the cluster ids are all that can be compared.
-            StoreAgreement::Disagreed if self.has_never_registered() && self.endpoints.has_mostly_pinned_cluster() => {
-                StoreAgreement::Pending
-            }
-            agreement => agreement,
-        };
+        let mut agreement = self.endpoints.agreement(now.boot, timeout);
+        // Without a key, the cluster ids are all that can be compared.
+        let may_agree = self.has_never_registered() && self.endpoints.has_mostly_pinned_cluster();
+        if agreement == StoreAgreement::Disagreed && may_agree {
+            agreement = StoreAgreement::Pending;
+        }
         self.damage.comparison.agreement = agreement;
         self.damage.comparison.has_agreed |= agreement == StoreAgreement::Agreed && self.place().is_some();
         if Sabotage::NoStoreCheck.is_on() {
