@@ -67,7 +67,7 @@ impl FollowedPod {
     /// Completes when there is news since [`Self::latest`]. Cancel-safe.
     pub(super) async fn changed(&mut self) {
         if self.known.changed().await.is_err() {
-            std::future::pending().await
+            std::future::pending::<()>().await;
         }
     }
 

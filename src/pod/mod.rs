@@ -168,17 +168,17 @@ impl LabelTasks {
         let (wanted, updates) = watch::channel(None);
         let (to_driver, reports) = ReportSender::new();
         let (events, waiting_events) = mpsc::channel(events::WAITING_MAX);
-        let (to_cost_keeper, labelled) = watch::channel(None);
+        let (to_cost_keeper, labelled_pod) = watch::channel(None);
         let (to_lock_check, second_leaders) = mpsc::channel(1);
         let pods = || Pods::new(config.clone(), to_driver.clone());
-        let followed = follower.for_label(config.labels.clone(), to_driver.clone());
+        let own_pod = follower.for_label(config.labels.clone(), to_driver.clone());
         let mut tasks = JoinSet::new();
-        let labeller = Labeller::new(pods(), followed.clone(), to_driver.clone(), to_cost_keeper, to_lock_check);
+        let labeller = Labeller::new(pods(), own_pod.clone(), to_driver.clone(), to_cost_keeper, to_lock_check);
         tasks.spawn(labeller::run(labeller, updates));
-        tasks.spawn(events::post(pods(), me.identity.clone(), followed.clone(), wanted.subscribe(), waiting_events));
-        tasks.spawn(cost_keeper::run(pods(), labelled));
+        tasks.spawn(events::post(pods(), me.identity.clone(), own_pod.clone(), wanted.subscribe(), waiting_events));
+        tasks.spawn(cost_keeper::run(pods(), labelled_pod));
         if me.part == Participation::Candidate {
-            tasks.spawn(lock_check::run(me, pods(), followed, to_driver.clone(), second_leaders));
+            tasks.spawn(lock_check::run(me, pods(), own_pod, to_driver.clone(), second_leaders));
         }
         Self { wanted, events, reports, tasks }
     }

@@ -223,7 +223,7 @@ impl OtherPods {
     pub(super) async fn watch(&mut self, pods: &mut Pods) -> Result<(), ApiFault> {
         if let Some(WatchState::NotOpen(version)) = &self.watch_state {
             match pods.watch_leaders(version).await {
-                Ok(watch) => self.watch_state = Some(WatchState::Open(watch)),
+                Ok(watch) => self.watch_state = Some(WatchState::Open(Box::new(watch))),
                 // The API server may no longer have the changes since the list, so the next round lists the pods again.
                 Err(fault) => {
                     self.watch_state = None;

@@ -388,7 +388,7 @@ pub(super) enum WatchState {
     /// From a watch that must still be opened, from this version on.
     NotOpen(String),
     /// From this watch.
-    Open(PodWatch),
+    Open(Box<PodWatch>),
 }
 
 /// An open watch. It ends after a while: then list again and open a new one.

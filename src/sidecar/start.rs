@@ -1,5 +1,6 @@
 //! Builds the process from its configuration.
 
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::sync::Arc;
 
 use futures_util::future::OptionFuture;
@@ -50,10 +51,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         OptionFuture::from(config.heartbeat.as_ref().map(bind_heartbeat)).await.transpose()?.unzip();
     let nonce = Nonce(random()?);
     let lock = me.store.lock(&me.identity, nonce, &me.timings)?;
-    let sign_of_life = lock.sign_of_life().map(|file| file.try_clone_to_owned());
-    let locks = state_dir.iter().map(StateDir::try_clone_lock).chain(sign_of_life);
-    let locks = locks.collect::<Result<_, _>>().map_err(SidecarError::Descriptors)?;
-    let work = Work::new(config.work.as_ref(), me, locks)?;
+    let work = Work::new(config.work.as_ref(), me, locked_files(state_dir.as_ref(), lock.sign_of_life())?)?;
     let recovery = state_dir.as_mut().map_or(Recovery::Nothing, StateDir::inherit);
     let (saves_state, key) = (state_dir.is_some(), peer.as_ref().map(|peer| peer.key));
     let settings = Settings { nonce, recovery: recovery.clone(), saves_state, heartbeat: peer, ..settings(config)? };
@@ -108,6 +106,16 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         expired_at_once: None,
         state_dir,
     })
+}
+
+/// Copies of the descriptors whose file locks must last as long as the work does.
+fn locked_files(
+    state_dir: Option<&StateDir>,
+    sign_of_life: Option<BorrowedFd<'_>>,
+) -> Result<Vec<OwnedFd>, SidecarError> {
+    let sign_of_life = sign_of_life.map(|file| file.try_clone_to_owned());
+    let copies = state_dir.into_iter().map(StateDir::try_clone_lock).chain(sign_of_life);
+    copies.collect::<Result<_, _>>().map_err(SidecarError::Descriptors)
 }
 
 fn listen_for_signals(config: &Config) -> std::io::Result<Signals> {
