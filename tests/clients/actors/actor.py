@@ -104,6 +104,15 @@ async def work_async() -> bool:
 
 
 async def until_cancelled(call: Callable[[], Any]) -> Any:
+    loop = asyncio.get_running_loop()
+
+    # An exception from the handler itself can interrupt the event loop, and `asyncio.run` then hangs.
+    def on_sigterm(*_: object) -> None:
+        if loop.is_closed():
+            sys.exit(0)
+        loop.call_soon_threadsafe(sys.exit, 0)
+
+    signal.signal(signal.SIGTERM, on_sigterm)
     task = asyncio.create_task(call())
     while not task.done() and not cancel.is_set():
         await asyncio.wait([task], timeout=STEP)
