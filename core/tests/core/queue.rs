@@ -128,7 +128,7 @@ fn answers_from_before_the_delete_of_a_key_make_no_leader() {
 }
 
 #[test]
-fn the_next_in_the_queue_leads_with_one_read_and_the_one_behind_it_moves_up() {
+fn the_next_in_the_queue_leads_after_a_confirmed_renewal_and_the_one_behind_it_moves_up() {
     let mut scene = queued(1, AppHealthCheck::NotChecked).third();
     scene.rival_dies();
     scene.live(K);
@@ -136,6 +136,9 @@ fn the_next_in_the_queue_leads_with_one_read_and_the_one_behind_it_moves_up() {
     scene.etcd.revoke(LeaseId(4712));
     scene.catch_up();
     scene.answer(Operation::Observe);
+    scene.answer(Operation::KeepAlive);
+    assert!(!scene.leads(), "a former leader of etcd may have served the read and the keep-alive");
+    scene.answer(Operation::Confirm);
     assert_eq!(scene.transitions(), [(PublicState::Leading, Reason::Claimed)]);
 }
 

@@ -257,8 +257,9 @@ impl EtcdLock {
             && self.may_lead_without_claim()
             && let Some(token) = self.token_to_lead_with()
         {
-            // A claim with a standby's short lease (`deputy/standby_lease.rs`) always begins its term here.
-            let reason = if self.standby_lease_use() == LeaseUse::Standby { Reason::Claimed } else { Reason::Adopted };
+            // A term in a queue always begins here, and so does one with a standby's short lease (`deputy/standby_lease.rs`).
+            let is_claim = self.is_queue() || self.standby_lease_use() == LeaseUse::Standby;
+            let reason = if is_claim { Reason::Claimed } else { Reason::Adopted };
             self.start_term(now, token, reason);
         }
     }

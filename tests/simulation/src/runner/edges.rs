@@ -122,12 +122,14 @@ const fn edge(
 }
 
 impl Edge {
-    /// In a queue candidates save no state, so none resumes the term of an earlier process. Nor do they choose successors.
+    /// In a queue candidates save no state, so none resumes the term of an earlier process. Nor do they choose successors,
+    /// or send a claim whose lock they could adopt.
     pub(super) fn is_in(&self, lock: Lock) -> bool {
         lock != Lock::Queue
             || !matches!(
                 self.key.2,
                 Reason::Inherited
+                    | Reason::Adopted
                     | Reason::Superseded
                     | Reason::Outranked
                     | Reason::KubeletSilent

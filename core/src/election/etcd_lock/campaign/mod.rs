@@ -139,7 +139,7 @@ impl EtcdLock {
 
     /// A claim is linearizable and shows the lock key. So it confirms the last keep-alive whose response arrived before
     /// it was sent, if both have the raft term of the lease's grant. That saves the new leader a renewal.
-    pub(super) fn confirm_by_claim(&mut self, claim: &SentRequest, header: Header) {
+    fn confirm_by_claim(&mut self, claim: &SentRequest, header: Header) {
         let keep_alive = self.held_lease().and_then(|lease| lease.keep_alives.last_received_by(claim.at.boot));
         let keep_alive = keep_alive.filter(|it| it.has_raft_term(header.raft_term) && self.may_extend_deadline(*it));
         if let Some(keep_alive) = keep_alive {
@@ -149,7 +149,7 @@ impl EtcdLock {
 
     /// Whether the leadership deadline leaves time for another renewal. With a slow etcd, the keep-alive before a claim
     /// may be too old for that, and the work would be stopped as soon as it has started.
-    pub(super) fn has_time_to_renew(&self, now: ClockReading) -> bool {
+    fn has_time_to_renew(&self, now: ClockReading) -> bool {
         let end = self.deadlines().map(|deadlines| deadlines.earliest());
         end.is_some_and(|end| !end.passed(now) && end.remaining(now) > self.response_time.of_two_round_trips())
     }

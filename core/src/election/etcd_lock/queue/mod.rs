@@ -2,8 +2,9 @@
 //! `v3lock` services, and `etcdctl elect` and `lock` use.
 //!
 //! Each candidate has one key, named after its lease, and the oldest key is the lock. So there is no claim: a candidate
-//! leads when a linearizable read shows its key in front, under a lease that was renewed just before. A candidate that
-//! may not lead must have no key, because no candidate behind that key could lead.
+//! whose key is in front leads after its next confirmed renewal. An ordinary read would not do, because old versions of
+//! etcd can serve it from an outdated state. A candidate that may not lead must have no key, because no candidate behind
+//! that key could lead.
 
 mod absence;
 
@@ -13,9 +14,8 @@ use std::time::Duration;
 use super::EtcdLock;
 use super::lease::Lease;
 use super::line::Ahead;
-use super::requests::{SentRequest, StoreAgreement, WatchPurpose};
-use crate::election::etcd::{CandidateKey, Header, Layout, LockKey, Operation, WatchTarget, WatchedChange};
-use crate::election::reason::Reason;
+use super::requests::{StoreAgreement, WatchPurpose};
+use crate::election::etcd::{CandidateKey, Layout, LockKey, Operation, WatchTarget, WatchedChange};
 use crate::ids::{Identity, LeaseId, PodRevision};
 use crate::protections::Sabotage;
 use crate::time::ClockReading;
@@ -119,19 +119,6 @@ impl EtcdLock {
     /// lead to one store, and a queue has no claims.
     pub(super) fn may_lead_without_claim(&self) -> bool {
         !self.is_queue() || self.damage.agreement() == StoreAgreement::Agreed
-    }
-
-    /// Leads if an observation shows this candidate's key in front. Like a claim, the observation confirms the
-    /// keep-alive before it.
-    pub(super) fn lead_if_oldest(&mut self, now: ClockReading, sent: &SentRequest, header: Header) {
-        if !self.is_queue() || !self.link.is_standing_by() || !self.may_lead_without_claim() {
-            return;
-        }
-        let Some(token) = self.token_to_lead_with() else { return };
-        self.confirm_by_claim(sent, header);
-        if self.has_time_to_renew(now) {
-            self.start_term(now, token, Reason::Claimed);
-        }
     }
 }
 

@@ -66,7 +66,6 @@ impl EtcdLock {
                 self.on_observed(now, header, lock, around, &candidates, candidates_total);
                 self.note_leader_key(sent.at.boot, at, None, &candidates);
                 self.mark_reset(now, sent.endpoint, at, blockers);
-                self.lead_if_oldest(now, &sent, header);
             }
             (Call::Observe { .. }, Body::PlaceKept { lock, blockers }) => {
                 self.on_blockers_read(now, at, blockers);
