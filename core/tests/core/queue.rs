@@ -98,16 +98,34 @@ fn deleting_an_unanswered_registration() -> (CandidateTest, EtcdEvent, Pending) 
     (scene, registered, delete)
 }
 
-#[test]
-fn a_key_whose_delete_is_on_its_way_makes_no_leader() {
+/// The key comes to the front and is renewed, while its delete is on its way.
+fn in_front_with_a_delete_on_its_way() -> (CandidateTest, Pending) {
     let (mut scene, registered, delete) = deleting_an_unanswered_registration();
     scene.event(registered);
     scene.rival_dies();
     scene.answer(Operation::Observe);
+    scene.answer(Operation::KeepAlive);
+    if scene.is_pending(Operation::Confirm) {
+        scene.answer(Operation::Confirm);
+    }
+    (scene, delete)
+}
+
+#[test]
+fn a_key_whose_delete_is_on_its_way_makes_no_leader() {
+    let (mut scene, delete) = in_front_with_a_delete_on_its_way();
     assert!(!scene.leads());
     scene.deliver(&delete);
     scene.live(T);
     assert!(scene.leads());
+}
+
+#[cfg(feature = "sabotage")]
+#[test]
+fn control_without_the_check_of_its_place_such_a_key_makes_a_leader() {
+    use bellwether_core::protections::Sabotage;
+    Sabotage::turn_on(Some(Sabotage::NoPlaceCheck));
+    assert!(in_front_with_a_delete_on_its_way().0.leads());
 }
 
 #[test]

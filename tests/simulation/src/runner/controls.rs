@@ -83,7 +83,6 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Etcd, Core(Sabotage::ReleaseUnnamed), Deputies, 0..400),
     trial(Etcd, Core(Sabotage::PromiseAfterRelease), Deputies, 0..400),
     trial(Etcd, Core(Sabotage::SameIdAgain), Deputies, 0..400),
-    trial(Queue, Core(Sabotage::NoPlaceCheck), Storm, 1350..5000),
     trial(Queue, Core(Sabotage::AnyDeletionCounts), Handovers, 0..1000),
     trial(Lease, Control::NoVersionGuard, Storm, 0..200),
     trial(Lease, Control::ViewAfterEffects, Handovers, 0..400),
