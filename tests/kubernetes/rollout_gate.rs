@@ -237,6 +237,14 @@ mod slow {
             "connection",
             &stray.endpoint(),
         )?;
+
+        ["old-standby", "old"].into_iter().try_for_each(|pod| fixture.stop(pod))?;
+        fixture.wait_for_role("new", Some("leader"))?;
+        let job = "/once/report?every=1h&run=11111111-1111-4111-8111-111111111111";
+        for path in ["/locks/report?owner=a", "/shards/queues?of=2&owner=a", job] {
+            wait_for(path, || Ok(fixture.sidecar("new")?.request("POST", path, &[])?.status == 200))?;
+        }
+        ensure!(fixture.etcd.get(&format!("{}/once/report", fixture.lock_key())).await?.is_some());
         Ok(())
     }
 

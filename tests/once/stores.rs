@@ -85,8 +85,10 @@ async fn a_cluster_runs_jobs_while_one_endpoint_is_foreign_silent_or_down() -> R
     let (mut cluster, foreign) = tokio::try_join!(three, EtcdServer::start_with(quick()))?;
     let follower = (cluster.wait_for_leader().await? + 1) % 3;
     let [away, second, third] = [0, 1, 2].map(|step| cluster.endpoint((follower + step) % 3));
-    refusal("foreign", &[&foreign.endpoint(), &second, &third])?;
-    runs("foreign", &[&second, &foreign.endpoint(), &third])?;
+    runs("foreign", &[&foreign.endpoint(), &second, &third])?;
+    let (code, stdout, stderr) = start("foreign", &[&foreign.endpoint(), &second, &third], "1m")?;
+    ensure!(code == 0 && stdout.is_empty(), "the job has run again: {code} {stdout}{stderr}");
+    runs("in-between", &[&second, &foreign.endpoint(), &third])?;
     cluster.freeze(follower)?;
     runs("silent", &[&away, &second, &third])?;
     cluster.kill(follower);

@@ -24,18 +24,19 @@ const MARK_TTL_SECONDS: i64 = 10;
 /// An endpoint that belongs to another etcd than the one in use, which has written `mark`. Endpoints that are down are left out.
 ///
 /// As in the election, it is enough that more than half of the endpoints belong to that one's etcd: only one etcd
-/// can have that many. So a silent member delays no start.
+/// can have that many. So a silent member delays no start. If more than half belong to other etcds, the endpoint in use is
+/// the stray one. It then fails like a member that is down, so that the caller goes on to the next.
 pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Result<Option<&'a Endpoint>, CallError> {
     let mut reads = FuturesUnordered::new();
     for other in known.others() {
         reads.push(async move { (other, has_key(other, mark).await) });
     }
     let count = reads.len() + 1;
-    let (mut with_mark, mut foreign, mut is_undecided) = (1, None, false);
+    let (mut with_mark, mut foreign, mut is_undecided) = (1, Vec::new(), false);
     while let Some((other, read)) = reads.next().await {
         match read {
             Ok(Some(true)) => with_mark += 1,
-            Ok(Some(false)) => foreign = Some(other),
+            Ok(Some(false)) => foreign.push(other),
             Ok(None) => is_undecided = true,
             Err(_down) => {}
         }
@@ -44,11 +45,16 @@ pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Re
         }
     }
     // The mark expires if this machine is paused.
-    if foreign.is_some() && has_key(known.in_use(), mark).await? != Some(true) {
+    if !foreign.is_empty() && has_key(known.in_use(), mark).await? != Some(true) {
         return Err(call_error(CallErrorKind::Timeout, "the comparison of the endpoints took too long"));
     }
+    if foreign.len() * 2 > count {
+        let why =
+            "it belongs to another etcd cluster than most endpoints; repair this member, or correct --etcd-endpoints";
+        return Err(call_error(CallErrorKind::Unavailable, why));
+    }
     // The callers stay with the endpoint in use after this error.
-    if foreign.is_none() && is_undecided { Err(login_pending()) } else { Ok(foreign) }
+    if foreign.is_empty() && is_undecided { Err(login_pending()) } else { Ok(foreign.pop()) }
 }
 
 /// What a test has found out about the endpoints.
