@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{SetOnce, mpsc, watch};
 
 use super::cached_response::CachedResponse;
 use super::clock::Clock;
@@ -60,6 +60,7 @@ pub struct Shared {
     ready: AtomicBool,
     has_reported_owner: AtomicBool,
     rollout_probe: RolloutProbe,
+    first_lock_request: Arc<SetOnce<()>>,
     nonce: ProcessNonce,
     /// Notifies when the version of `/leader` changes. It carries no value, so that no receiver uses an outdated one.
     changes: watch::Sender<()>,
@@ -92,6 +93,7 @@ impl Shared {
             ready: AtomicBool::new(false),
             has_reported_owner: AtomicBool::new(false),
             rollout_probe: RolloutProbe::default(),
+            first_lock_request: Arc::default(),
             nonce: ProcessNonce::random(),
             changes: watch::Sender::new(()),
             push_slots: PushSlots::new(Arc::clone(&metrics)),
@@ -161,6 +163,12 @@ impl Shared {
         &self.rollout_probe
     }
 
+    /// Is set by the first request for a named lock or for shards, also if that is refused.
+    #[must_use]
+    pub const fn first_lock_request(&self) -> &Arc<SetOnce<()>> {
+        &self.first_lock_request
+    }
+
     pub(super) fn is_ready(&self) -> bool {
         self.ready.load(Ordering::Relaxed)
     }
@@ -181,7 +189,8 @@ impl Shared {
     /// lock, or this candidate does not lead for a reason for which `forbids` returns true.
     pub(super) fn obstacle(&self, forbids: fn(&NotLeading) -> bool) -> Option<String> {
         let view = self.view();
-        Some(view.second_lock.as_ref().or(view.not_leading.as_ref().filter(|why| forbids(why)))?.sentence())
+        let why = view.second_lock.as_ref().or(view.not_leading.as_ref().filter(|why| forbids(why)));
+        Some(why.or(view.is_lock_check_deferred.then_some(&NotLeading::Starting))?.sentence())
     }
 
     /// Receives the views that are published from now on.

@@ -74,7 +74,7 @@ enum NextRound {
     /// When the candidate has read its lock.
     First,
     After(Duration),
-    /// As soon as the candidate could lead. Until then it keeps looking, because it grants named locks.
+    /// As soon as the candidate could lead. Until then it keeps looking, for the terms of other pods.
     Deferred,
 }
 
@@ -169,9 +169,14 @@ impl LockChecker {
     fn may_join_unchecked(&self) -> bool {
         match self.result {
             LockCheck::Pending => self.conflicts.highest_term.is_none(),
-            LockCheck::Deferred => could_lead(&self.me.views.borrow()),
+            LockCheck::Deferred => self.could_act(),
             LockCheck::Passed | LockCheck::Failed(_) => false,
         }
+    }
+
+    /// An application that is not healthy can still hold a named lock, as for a migration.
+    fn could_act(&self) -> bool {
+        self.me.first_lock_request.initialized() || could_lead(&self.me.views.borrow())
     }
 
     async fn round(&mut self) -> Result<NextRound, ApiFault> {
@@ -190,7 +195,7 @@ impl LockChecker {
             if !self.look(&own).await? {
                 return Ok(NextRound::After(LOOK_INTERVAL));
             }
-            if self.result != LockCheck::Pending && !could_lead(&self.me.views.borrow()) {
+            if self.result != LockCheck::Pending && !self.could_act() {
                 self.report(LockCheck::Deferred).await;
                 return Ok(NextRound::Deferred);
             }
@@ -209,9 +214,7 @@ impl LockChecker {
     async fn look(&mut self, own: &PodMetadata) -> Result<bool, ApiFault> {
         let conflict = self.conflicts.find(&mut self.pods, own, self.standing).await?;
         // A candidate that may act must not wait for the store before it stops.
-        if let Some(conflict) = conflict.clone()
-            && matches!(self.result, LockCheck::Passed | LockCheck::Deferred)
-        {
+        if let Some(conflict) = conflict.clone().filter(|_| self.result == LockCheck::Passed) {
             self.report(LockCheck::Failed(conflict)).await;
         }
         if self.conflicts.falling_token(self.floor).is_some() {

@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thiserror::Error;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{SetOnce, mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 
@@ -88,6 +88,8 @@ pub struct CandidateInfo {
     pub store: Arc<dyn Store>,
     /// Receives the candidate's published views.
     pub views: watch::Receiver<Arc<View>>,
+    /// Is set once the application has requested a named lock or shards.
+    pub first_lock_request: Arc<SetOnce<()>>,
 }
 
 /// The handle of the tasks that label this sidecar's pod. It does nothing if labelling is turned off.

@@ -56,8 +56,6 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let (saves_state, key) = (state_dir.is_some(), peer.as_ref().map(|peer| peer.key));
     let settings = Settings { nonce, recovery: recovery.clone(), saves_state, heartbeat: peer, ..settings(config)? };
     let election = Election::new(lock, settings);
-    let mut follower = follower_of_own_pod(config);
-    let pod_label = PodLabel::start(&config.pod_label, candidate_info(config, &election), follower.as_mut());
     let metrics = Metrics::new(&me.name().name, &me.timings, api_server_use(config));
     let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
     let heartbeat = heartbeat_port.zip(key).zip(metrics.heartbeat_refusals());
@@ -70,6 +68,8 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let clients = StoreClients { jobs, locks: locks.client.clone(), reader: Arc::clone(&reader) };
     let shared = Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), clients);
     shared.valid_responses().inherit(&recovery);
+    let mut follower = follower_of_own_pod(config);
+    let pod_label = PodLabel::start(&config.pod_label, candidate_info(config, &shared), follower.as_mut());
     let app_probes = start_probes(config, &recovery, follower.as_mut());
     log_start(config, &local_api, &telemetry);
     Reporter::announce_label(&config.pod_label);
@@ -234,9 +234,10 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
     );
 }
 
-fn candidate_info(config: &Config, election: &Election) -> CandidateInfo {
+fn candidate_info(config: &Config, shared: &Shared) -> CandidateInfo {
     let ElectionConfig { identity, part, epoch, store, .. } = config.election.clone();
-    CandidateInfo { identity, part, epoch, runs_command: config.runs_a_command(), store, views: election.views() }
+    let (views, first_lock_request) = (shared.views(), Arc::clone(shared.first_lock_request()));
+    CandidateInfo { identity, part, epoch, runs_command: config.runs_a_command(), store, views, first_lock_request }
 }
 
 fn settings(config: &Config) -> Result<Settings, SidecarError> {

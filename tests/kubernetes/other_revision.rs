@@ -51,6 +51,8 @@ async fn with_another_store_a_new_pod_is_ready_but_leads_only_when_all_old_pods_
     passes(&mut fixture, "new")?;
     // Now no pod has the leader's label, but the old ones can get it again.
     ["old-standby", "old"].into_iter().try_for_each(|pod| fixture.stop(pod))?;
+    // A pod that drains counts too.
+    fixture.admin().delete_pod_within(&fixture.namespace, "old-standby", 600)?;
     fixture.admin().delete_pod(&fixture.namespace, "old")?;
     wait_for_reason(&mut fixture, "new", "other_lock", "the pod old-standby")?;
     fixture.admin().delete_pod(&fixture.namespace, "old-standby")?;
@@ -271,10 +273,6 @@ mod slow {
             fixture.create(&pod_options("young").labelled(HASH, "1"))?;
             fixture.start("young", |options| options)?;
             leads(&fixture, "young")?;
-            if has_store {
-                // Otherwise both would grant the same named lock.
-                wait_for_reason(&mut fixture, "stuck", "other_lock", "the pod young")?;
-            }
 
             std::fs::write(folder.path().join("missing"), "")?;
             fixture.proxy_to_etcd("stuck")?.heal();
@@ -282,6 +280,29 @@ mod slow {
             ensure!(fixture.times_logged("stuck", "leading:")? == 0);
             std::fs::remove_file(folder.path().join("missing"))?;
         }
+        Ok(())
+    }
+
+    /// An application may need a named lock to start, as for a migration. A rollback must not give that lock a second holder.
+    #[tokio::test]
+    async fn a_pod_that_cannot_lead_shows_its_lock_before_it_grants_a_named_lock() -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let health = format!("--app-health=file:{}", folder.path().join("missing").display());
+        let mut fixture = with_old_leader(HASH).await?;
+        fixture.create(&pod_options("starting").labelled(HASH, "2"))?;
+        fixture.start("starting", |options| options.with(&["--lock-key=/other", &health]))?;
+        wait_for_reason(&mut fixture, "starting", "other_lock", "the pod old")?;
+        remove(&mut fixture, "old")?;
+        let acquire = |fixture: &mut PodFixture, pod: &str| {
+            anyhow::Ok(fixture.sidecar(pod)?.request("POST", "/locks/migration?owner=a", &[])?.status)
+        };
+        support::wait_for("the named lock", || Ok(acquire(&mut fixture, "starting")? == 200))?;
+        ensure!(fixture.pod("starting")?.label(LOCK).is_some(), "no other pod can see the holder");
+
+        fixture.create(&pod_options("young").labelled(HASH, "1"))?;
+        fixture.start("young", |options| options)?;
+        wait_for_reason(&mut fixture, "young", "other_lock", "the pod starting")?;
+        assert_eq!(acquire(&mut fixture, "young")?, 503);
         Ok(())
     }
 

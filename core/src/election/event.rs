@@ -155,7 +155,8 @@ pub enum PodCondition {
 pub enum LockCheck {
     /// The search for such pods has no result yet, so this candidate does not join the election yet.
     Pending,
-    /// No pod is in the way, so jobs and named locks are granted. The search is repeated before this candidate joins.
+    /// The pods that were in the way have gone, but this candidate cannot lead yet. No other pod waits for it, so it grants
+    /// no job or named lock. The search is repeated before it joins.
     Deferred,
     /// No pod is known that this candidate has to wait for.
     Passed,

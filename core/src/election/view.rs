@@ -58,6 +58,8 @@ pub struct View {
     pub ability: Ability,
     /// Why other replicas may be using another store or lock. `not_leading` may show a more direct reason instead.
     pub second_lock: Option<NotLeading>,
+    /// Whether this candidate's pod does not show its lock yet, so that a pod with another lock would not wait for it.
+    pub is_lock_check_deferred: bool,
     /// The oldest candidates at the last read of etcd. In the other stores: the leader and the listed standbys.
     pub candidates: Vec<CandidateView>,
     /// The number of all candidates at the last read of etcd. `None` in the other stores, which do not list them all.
@@ -127,6 +129,7 @@ impl View {
             not_leading: Some(NotLeading::Starting),
             ability: Ability::Waits(NotLeading::Starting),
             second_lock: None,
+            is_lock_check_deferred: false,
             candidates: Vec::new(),
             candidates_total: None,
             recent_terms: Vec::new(),
@@ -184,6 +187,7 @@ impl View {
             pod_fault: _,
             ability: _,
             second_lock: _,
+            is_lock_check_deferred: _,
             candidates: _,
             candidates_total: _,
             recent_terms: _,

@@ -58,6 +58,7 @@ impl Candidate {
             ability: not_leading.clone().map_or(Ability::Able, |nearest| self.ability(now, nearest)),
             not_leading,
             second_lock: self.second_lock().filter(|_| !Sabotage::HiddenSecondLock.is_on()),
+            is_lock_check_deferred: self.leadership.is_lock_check_deferred(),
             candidates: self.lock.candidates(),
             candidates_total: self.lock.candidates_total(),
             recent_terms,

@@ -71,6 +71,10 @@ impl Leadership {
         self.lock_check = if Sabotage::NoLockCheck.is_on() { LockCheck::Passed } else { check };
     }
 
+    pub(in crate::election) fn is_lock_check_deferred(&self) -> bool {
+        self.lock_check == LockCheck::Deferred
+    }
+
     /// Needs no cool-down: this candidate does not claim the lock while the reason lasts.
     pub(super) fn resign_for_pods(&mut self, now: ClockReading, out: &mut Outbox) {
         if self.ends_by.is_some_and(|deadline| now.boot >= deadline) {
