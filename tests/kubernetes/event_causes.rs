@@ -43,6 +43,7 @@ async fn the_events_say_why_a_term_ended_and_for_how_long_nobody_led() -> Result
             "the application is not healthy: container app: OOMKilled, exit code 137",
         ),
     ];
+    let mut has_told_the_gap = false;
     for (end, cause) in ends {
         let mut fixture = election("etcd", "pod", &["web-0", "web-1"]).await?;
         let first = fixture.wait_until_settled()?.term.1;
@@ -54,7 +55,9 @@ async fn the_events_say_why_a_term_ended_and_for_how_long_nobody_led() -> Result
         // On a busy machine, etcd may show too late how the term ended.
         let is_complete = note.contains("web-0 released its lock; nobody led for ");
         ensure!((is_complete || note.contains("the term of web-0 is over")) && !note.contains("no longer"), "{note}");
+        has_told_the_gap |= is_complete;
     }
+    ensure!(has_told_the_gap, "no event says for how long nobody led");
     Ok(())
 }
 
