@@ -1,5 +1,5 @@
-//! Harmless changes under each strategy, while the old leader is in trouble. Each rollout must complete, and must not be
-//! longer without a leader than with the guards turned off.
+//! Harmless changes under each strategy, while the old leader is in trouble. Each rollout must complete, no guard may hold a
+//! pod back, and the gap must not be longer than with the guards turned off.
 
 use std::thread;
 use std::time::Duration;
@@ -15,8 +15,9 @@ use crate::one_change::release::Release;
 use crate::scenario::POLL_INTERVAL;
 use crate::watching::ONLY_LOOKS;
 
-/// The gap includes the start of a pod, which differs by this much between two runs.
-const NOISE: Duration = Duration::from_secs(4);
+/// A gap can include the return of a node and the start of a pod, which differ by five seconds between two runs. A wait for
+/// an old pod or for its lease takes longer than this.
+const NOISE: Duration = Duration::from_secs(8);
 /// Much longer than `NOISE`, so that a wait for the old pod shows.
 const DRAIN_SECONDS: u32 = 20;
 const NODE_OUTAGE: Duration = Duration::from_secs(25);
@@ -51,14 +52,19 @@ fn lose_node(release: &Release, changes: &[(&str, Value)], leader: &Value) -> Re
     outage.and_then(|()| wait_for_usable_nodes(scenario))
 }
 
-/// The longest time without a leader in each trouble. Each rollout changes an annotation, and adds or removes a member.
-fn gaps(release: &Release, troubles: &[Trouble], has_guards: bool) -> Result<Vec<Duration>> {
+/// What a sidecar logs when a guard makes it wait, or keeps its pod unready.
+const ALARMS: [&str; 2] = ["this sidecar does not lead: the pod", "this pod stays unready"];
+
+/// The longest time without a leader in each trouble, with the new pods' logs. Each rollout changes an annotation, and adds or removes a member.
+fn gaps(release: &Release, troubles: &[Trouble], has_guards: bool) -> Result<Vec<(Duration, String)>> {
     let changes = |number: usize| {
         let members = &["$ETCD", "$ETCD_2", "$ETCD_3", "$ETCD_4"][..3 + number % 2];
         [
             ("label.enabled", json!(has_guards)),
             ("podAnnotations.revision", json!(number.to_string())),
             ("etcd.endpoints", json!(members)),
+            // The gap after a crash depends on the age of the last renewal.
+            ("timings.keepaliveInterval", json!("1s")),
         ]
     };
     release.completes(&changes(0))?;
@@ -68,7 +74,12 @@ fn gaps(release: &Release, troubles: &[Trouble], has_guards: bool) -> Result<Vec
         let watching = release.scenario.watch_with(POLL_INTERVAL, ONLY_LOOKS)?;
         trouble(release, &changes(number), &leader)?;
         release.completes(&changes(number)).context(*name)?;
-        gaps.push(release.scenario.audit(watching)?.longest_without_leader);
+        let gap = release.scenario.audit(watching)?.longest_without_leader;
+        let logs =
+            ["logs", "--selector=app.kubernetes.io/instance=demo", "--container=bellwether", "--prefix", "--tail=-1"];
+        let logs = release.scenario.kubectl(&logs)?;
+        ensure!(!ALARMS.iter().any(|alarm| logs.contains(alarm)), "a false alarm while the leader {name}:\n{logs}");
+        gaps.push((gap, logs));
     }
     Ok(gaps)
 }
@@ -83,14 +94,14 @@ fn no_false_alarm(strategy: &str, troubles: &[Trouble]) -> Result<()> {
     for replicas in [1, 3] {
         let release = prepare("false alarms", &workload, replicas)?;
         let (with, without) = (gaps(&release, troubles, true)?, gaps(&release, troubles, false)?);
-        for (((trouble, _), with), without) in troubles.iter().zip(with).zip(without) {
+        for (((trouble, _), (with, logs)), (without, _)) in troubles.iter().zip(with).zip(without) {
             let line =
                 format!("{strategy}, {replicas}, the leader {trouble}: {with:.1?}, without guards {without:.1?}");
             release.scenario.write_down(&line)?;
-            slower.extend((with > without + NOISE).then_some(line));
+            slower.extend((with > without + NOISE).then(|| format!("{line}\n{logs}")));
         }
     }
-    ensure!(slower.is_empty(), "{slower:#?}");
+    ensure!(slower.is_empty(), "{}", slower.join("\n"));
     Ok(())
 }
 
