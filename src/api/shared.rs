@@ -60,7 +60,7 @@ pub struct Shared {
     ready: AtomicBool,
     has_reported_owner: AtomicBool,
     rollout_probe: RolloutProbe,
-    first_lock_request: Arc<SetOnce<()>>,
+    lock_check_demand: Arc<SetOnce<()>>,
     nonce: ProcessNonce,
     /// Notifies when the version of `/leader` changes. It carries no value, so that no receiver uses an outdated one.
     changes: watch::Sender<()>,
@@ -93,7 +93,7 @@ impl Shared {
             ready: AtomicBool::new(false),
             has_reported_owner: AtomicBool::new(false),
             rollout_probe: RolloutProbe::default(),
-            first_lock_request: Arc::default(),
+            lock_check_demand: Arc::default(),
             nonce: ProcessNonce::random(),
             changes: watch::Sender::new(()),
             push_slots: PushSlots::new(Arc::clone(&metrics)),
@@ -163,10 +163,10 @@ impl Shared {
         &self.rollout_probe
     }
 
-    /// Is set by the first request for a named lock or for shards, also if that is refused.
+    /// Is set by the first request that is refused only because the check for pods with another lock is deferred.
     #[must_use]
-    pub const fn first_lock_request(&self) -> &Arc<SetOnce<()>> {
-        &self.first_lock_request
+    pub const fn lock_check_demand(&self) -> &Arc<SetOnce<()>> {
+        &self.lock_check_demand
     }
 
     pub(super) fn is_ready(&self) -> bool {
@@ -190,7 +190,13 @@ impl Shared {
     pub(super) fn obstacle(&self, forbids: fn(&NotLeading) -> bool) -> Option<String> {
         let view = self.view();
         let why = view.second_lock.as_ref().or(view.not_leading.as_ref().filter(|why| forbids(why)));
-        Some(why.or(view.is_lock_check_deferred.then_some(&NotLeading::Starting))?.sentence())
+        if why.is_none() && view.is_lock_check_deferred {
+            self.lock_check_demand.set(()).ok();
+            return Some(
+                "it must first look for pods with another lock, which this request has begun; try again".into(),
+            );
+        }
+        why.map(NotLeading::sentence)
     }
 
     /// Receives the views that are published from now on.

@@ -176,7 +176,8 @@ impl LockChecker {
 
     /// An application that is not healthy can still hold a named lock, as for a migration.
     fn could_act(&self) -> bool {
-        self.me.first_lock_request.initialized() || could_lead(&self.me.views.borrow())
+        let view = self.me.views.borrow();
+        could_lead(&view) || (has_read_lock(&view) && self.me.lock_check_demand.initialized())
     }
 
     async fn round(&mut self) -> Result<NextRound, ApiFault> {

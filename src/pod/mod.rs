@@ -88,8 +88,8 @@ pub struct CandidateInfo {
     pub store: Arc<dyn Store>,
     /// Receives the candidate's published views.
     pub views: watch::Receiver<Arc<View>>,
-    /// Is set once the application has requested a named lock or shards.
-    pub first_lock_request: Arc<SetOnce<()>>,
+    /// Is set once a job, a named lock or a shard waits for a deferred check for pods with another lock.
+    pub lock_check_demand: Arc<SetOnce<()>>,
 }
 
 /// The handle of the tasks that label this sidecar's pod. It does nothing if labelling is turned off.

@@ -236,8 +236,8 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
 
 fn candidate_info(config: &Config, shared: &Shared) -> CandidateInfo {
     let ElectionConfig { identity, part, epoch, store, .. } = config.election.clone();
-    let (views, first_lock_request) = (shared.views(), Arc::clone(shared.first_lock_request()));
-    CandidateInfo { identity, part, epoch, runs_command: config.runs_a_command(), store, views, first_lock_request }
+    let (views, lock_check_demand) = (shared.views(), Arc::clone(shared.lock_check_demand()));
+    CandidateInfo { identity, part, epoch, runs_command: config.runs_a_command(), store, views, lock_check_demand }
 }
 
 fn settings(config: &Config) -> Result<Settings, SidecarError> {

@@ -267,6 +267,7 @@ mod slow {
             fixture.start("stuck", |options| options.with(&["--lock-key=/other", &health]))?;
             if has_store {
                 wait_for_reason(&mut fixture, "stuck", "other_lock", "the pod old")?;
+                assert_eq!(fixture.sidecar("stuck")?.request("POST", "/locks/refused?owner=a", &[])?.status, 503);
             }
             remove(&mut fixture, "old")?;
             thread::sleep(SEVERAL_LOOKS);

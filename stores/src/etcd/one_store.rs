@@ -49,8 +49,8 @@ pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Re
         return Err(call_error(CallErrorKind::Timeout, "the comparison of the endpoints took too long"));
     }
     if foreign.len() * 2 > count {
-        let why =
-            "it belongs to another etcd cluster than most endpoints; repair this member, or correct --etcd-endpoints";
+        let why = "--etcd-endpoints names more than one etcd cluster, and most endpoints belong to another than this \
+                   one; repair this member if it has formed its own cluster, or correct the list";
         return Err(call_error(CallErrorKind::Unavailable, why));
     }
     // The callers stay with the endpoint in use after this error.

@@ -129,8 +129,6 @@ fn obstacle(shared: &Shared) -> Option<UnknownReason> {
                    shards; to let it work, create it with that label";
         return Some(UnknownReason::Store(why.into()));
     }
-    // The check for pods with another lock may be waiting for a reason to join.
-    shared.first_lock_request().set(()).ok();
     let why = shared.obstacle(|why| {
         why.forbids_jobs()
             && !matches!(why, NotLeading::StandingDown | NotLeading::AppStarting(_) | NotLeading::AppUnhealthy(_))
