@@ -107,7 +107,8 @@ impl PodFault {
     const fn sentence(self) -> &'static str {
         match self {
             Self::NotReady => {
-                "the leader's pod is not ready, so Services send it no requests; see kubectl describe pod, and if the \
+                "the leader's pod is not ready, so Services send it no requests; see kubectl describe pod. It hands over \
+                 by itself only to a ready standby, and only if it was ready for a minute of its term. Otherwise, if the \
                  application hangs, move the lock with bellwether resign"
             }
             Self::LabelMissing => {

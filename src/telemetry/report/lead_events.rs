@@ -96,7 +96,7 @@ impl LeadEvents {
             matches!(reason, Reason::Stopped | Reason::Resigned | Reason::AppUnhealthy | Reason::WorkFinished);
         match &self.health_cause {
             _ if follows_deletion && view.ends_by.is_some() => {
-                "its pod is being deleted, as in a rollout or a node drain".to_owned()
+                "its pod is being deleted, as in a rollout, a scale-down or a node drain".to_owned()
             }
             Some(cause) if reason == Reason::AppUnhealthy => format!("{}: {cause}", why_ended(reason)),
             Some(_) | None => why_ended(reason).to_owned(),
