@@ -218,9 +218,10 @@ impl LockChecker {
         if let Some(conflict) = conflict.clone().filter(|_| self.result == LockCheck::Passed) {
             self.report(LockCheck::Failed(conflict)).await;
         }
-        if self.conflicts.falling_token(self.floor).is_some() {
+        if let Some((highest, _)) = self.conflicts.highest_term.as_ref().filter(|(highest, _)| *highest > self.floor) {
             let is_first_try = self.surveyor.is_none();
-            match self.surveyor.get_or_insert_with(|| self.me.store.surveyor(STORE_TIMEOUT)).token_floor().await {
+            let surveyor = self.surveyor.get_or_insert_with(|| self.me.store.surveyor(STORE_TIMEOUT));
+            match surveyor.token_floor(highest.token).await {
                 Ok(token) => self.floor.token = token,
                 Err(error) if is_first_try => {
                     warn!(%error, "the store's revision cannot be read, so its next fencing token counts as too low");

@@ -4,11 +4,12 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
+use serde_json::json;
 use support::kubernetes::{ApiServer, PodOptions, PodSecurity, TokenMount};
 use support::{Sidecar, SidecarOptions, wait_for, wait_for_value};
 
 use crate::admission::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates};
-use crate::fixture::SHORT_VALIDITY;
+use crate::fixture::{ELECTION, LOCK, SHORT_VALIDITY, TERM};
 use crate::rights::{rule_in, wait_for_complaints};
 
 /// The account, the election and the Lease have the same name.
@@ -83,6 +84,32 @@ fn with_the_rights_and_the_policy_of_the_chart_sidecars_lead_and_hand_over() -> 
     // The sidecar uses `get` only while another request is slow.
     asked.retain(|verb| verb != "get");
     ensure!(asked == ["create", "list", "update", "watch"], "{asked:?}");
+    Ok(())
+}
+
+/// As in the rollback of a new name for the Lease.
+#[test]
+fn a_return_to_an_unused_lease_needs_no_higher_epoch_and_its_term_does_not_fall() -> Result<()> {
+    let fixture = LeaseFixture::with(ApiServer::shared()?, &[ACCOUNT_FILE, ROLE_FILE, POLICY_FILE])?;
+    let (admin, namespace) = (fixture.server.admin(), &fixture.namespace);
+    wait_for("the role is in force", || admin.may(namespace, NAME, "create", "coordination.k8s.io", "leases"))?;
+    let (mut first, _token) = fixture.sidecar("web-0", &[])?;
+    first.wait_until_leading()?;
+    first.signal(Signal::SIGTERM)?;
+    first.wait_exit()?;
+
+    let renamed = PodOptions::new("renamed", NAME).labelled(ELECTION, NAME).labelled(LOCK, "0123456789abcdef");
+    let its_term = admin.create_pod(namespace, &renamed)?.revision;
+    admin.merge_patch_pod(
+        namespace,
+        "renamed",
+        &json!({"metadata": {"annotations": {TERM: format!("0/{its_term}")}}}),
+    )?;
+    let (second, _its_token) = fixture.sidecar("web-1", &[])?;
+    second.wait_for_log("this sidecar does not lead: the pod renamed")?;
+    admin.delete_pod(namespace, "renamed")?;
+    let term = second.wait_until_leading()?;
+    ensure!(term > its_term, "the term has fallen from {its_term} to {term}");
     Ok(())
 }
 

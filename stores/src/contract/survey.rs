@@ -23,8 +23,9 @@ pub trait Surveyor: Send {
 
     /// A number that the next fencing token of this election will not be below. Unlike a survey, it stays true.
     ///
-    /// Files and PostgreSQL take their tokens from a clock, in milliseconds.
-    fn token_floor(&mut self) -> StoreCall<'_, Revision> {
+    /// Files and PostgreSQL take their tokens from a clock, in milliseconds. A Lease gets a write if that lifts its floor
+    /// to the token that is wanted.
+    fn token_floor(&mut self, _wanted: Revision) -> StoreCall<'_, Revision> {
         Box::pin(async { Ok(Revision(clock::now().wall.unix_nanos() / 1_000_000)) })
     }
 }

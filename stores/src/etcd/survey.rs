@@ -99,7 +99,7 @@ impl Surveyor for KeySurveyor {
     }
 
     /// The revision of the etcd in which a candidate would lead.
-    fn token_floor(&mut self) -> StoreCall<'_, Revision> {
+    fn token_floor(&mut self, _wanted: Revision) -> StoreCall<'_, Revision> {
         Box::pin(async {
             self.read(SurveyScope::Election).await?;
             let first = &*self.endpoints[0];

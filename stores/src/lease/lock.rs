@@ -31,9 +31,6 @@ pub(super) struct ElectionLease {
     read_time: Mutex<ResponseTime>,
 }
 
-/// The field manager of a standby's writes. The API server keeps one time for each manager, and the holder's must remain
-/// the time of its last renewal.
-const STANDBY_MANAGER: &str = "bellwether-standby";
 /// How long a LIST waits alone. A healthy watch cache catches up within 100 ms.
 const FETCH_DELAY: Duration = Duration::from_millis(250);
 /// The pause between two GETs beside one LIST, as between the reads of a standby without a watch.
@@ -82,7 +79,7 @@ impl ElectionLease {
                 let keeps_spec =
                     last.as_ref().is_some_and(|last| object::read(last).is_ok_and(|it| it.spec == write.spec));
                 let Some(object) = last.and_then(|last| object::with(last, &write)) else { return Ok(None) };
-                self.leases.replace_as(keeps_spec.then_some(STANDBY_MANAGER), &object).await?
+                self.leases.replace_as(keeps_spec.then_some(object::STANDBY_MANAGER), &object).await?
             }
         };
         written.map(|object| self.keep_newest(object).map(RecordAnswer::Written)).transpose()

@@ -20,6 +20,9 @@ use crate::timestamps::timestamp;
 
 /// The annotation with the note, as JSON.
 pub(super) const NOTE_KEY: &str = "bellwether.dev/election";
+/// The field manager of a standby's writes. The API server keeps one time for each manager, and the holder's must remain
+/// the time of its last renewal.
+pub(super) const STANDBY_MANAGER: &str = "bellwether-standby";
 /// The version of the annotation's format. Raise it when older programs would misread the new format.
 const VERSION: u32 = 1;
 

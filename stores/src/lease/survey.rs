@@ -11,7 +11,7 @@ use super::LeaseConfig;
 use super::api::Leases;
 use super::claims::SESSION_LABEL;
 use super::error::{LeaseError, LeaseUser};
-use super::object::{self, NOTE_KEY};
+use super::object::{self, NOTE_KEY, STANDBY_MANAGER};
 use super::records::{self, ELECTION_LABEL, record_in};
 use crate::contract::{ElectionName, ElectionState, LockState, StoreCall, StoreError, Survey, SurveyScope, Surveyor};
 use crate::ids::{Revision, Server};
@@ -23,6 +23,8 @@ const PAGE_OBJECTS_MAX: u32 = 500;
 const PAGES_MAX: usize = 40;
 /// The API server gives its times in whole seconds.
 const CLOCK_STEP: Duration = Duration::from_secs(1);
+/// Nothing reads this annotation. A write gives an object a new version only if it changes something.
+const FLOOR_KEY: &str = "bellwether.dev/term-floor";
 
 pub(super) struct LeaseSurveyor {
     leases: Leases,
@@ -47,15 +49,25 @@ impl Surveyor for LeaseSurveyor {
         })
     }
 
-    /// A term is the version that the Lease had before it, and a new Lease gets a version above that of the list.
-    fn token_floor(&mut self) -> StoreCall<'_, Revision> {
-        Box::pin(async {
-            let found = self.leases.within(self.timeout, self.leases.list_lock()).await?;
-            let version =
-                found.items.first().and_then(DynamicObject::resource_version).or(found.metadata.resource_version);
-            Ok(Revision(version.and_then(|text| text.parse().ok()).unwrap_or_default()))
-        })
+    fn token_floor(&mut self, wanted: Revision) -> StoreCall<'_, Revision> {
+        Box::pin(async move { Ok(self.leases.within(self.timeout, token_floor(&self.leases, wanted)).await?) })
     }
+}
+
+/// A term is the version that the Lease had before it. A Lease that has not been used for a while is behind the API server,
+/// as in the rollback of a new name. Any write gives it a version above that of the list, and so does its creation.
+async fn token_floor(leases: &Leases, wanted: Revision) -> Result<Revision, LeaseError> {
+    let version = |text: Option<String>| object::version(text.as_deref()).map_err(|fault| leases.fail(fault));
+    let mut found = leases.list_lock().await?;
+    let of_list = version(found.metadata.resource_version)?;
+    let Some(mut lease) = found.items.pop() else { return Ok(of_list) };
+    if version(lease.resource_version())? < wanted && wanted <= of_list {
+        lease.annotations_mut().insert(FLOOR_KEY.to_owned(), of_list.0.to_string());
+        // A conflict means that another write has had the same effect.
+        leases.replace_as(Some(STANDBY_MANAGER), &lease).await?;
+        return Ok(of_list);
+    }
+    version(lease.resource_version())
 }
 
 async fn survey(leases: &Leases, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
