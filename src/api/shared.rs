@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{SetOnce, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
 use super::cached_response::CachedResponse;
 use super::clock::Clock;
@@ -60,7 +60,7 @@ pub struct Shared {
     ready: AtomicBool,
     has_reported_owner: AtomicBool,
     rollout_probe: RolloutProbe,
-    lock_check_demand: Arc<SetOnce<()>>,
+    lock_check_demand: Arc<AtomicBool>,
     nonce: ProcessNonce,
     /// Notifies when the version of `/leader` changes. It carries no value, so that no receiver uses an outdated one.
     changes: watch::Sender<()>,
@@ -163,9 +163,9 @@ impl Shared {
         &self.rollout_probe
     }
 
-    /// Is set by the first request that is refused only because the check for pods with another lock is deferred.
+    /// Is set by each request that is refused only because the check for pods with another lock is deferred.
     #[must_use]
-    pub const fn lock_check_demand(&self) -> &Arc<SetOnce<()>> {
+    pub const fn lock_check_demand(&self) -> &Arc<AtomicBool> {
         &self.lock_check_demand
     }
 
@@ -191,7 +191,7 @@ impl Shared {
         let view = self.view();
         let why = view.second_lock.as_ref().or(view.not_leading.as_ref().filter(|why| forbids(why)));
         if why.is_none() && view.is_lock_check_deferred {
-            self.lock_check_demand.set(()).ok();
+            self.lock_check_demand.store(true, Ordering::Relaxed);
             return Some(
                 "it must first look for pods with another lock, which this request has begun; try again".into(),
             );

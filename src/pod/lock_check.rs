@@ -5,6 +5,7 @@
 //! store on its pod, looks again, and joins. So nobody waits for a pod that waits itself, or cannot use its store. Two pods
 //! can still miss each other. Then each sees the leader's label on the other when both lead, and one stands down.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -177,7 +178,7 @@ impl LockChecker {
     /// An application that is not healthy can still hold a named lock, as for a migration.
     fn could_act(&self) -> bool {
         let view = self.me.views.borrow();
-        could_lead(&view) || (has_read_lock(&view) && self.me.lock_check_demand.initialized())
+        could_lead(&view) || (has_read_lock(&view) && self.me.lock_check_demand.load(Ordering::Relaxed))
     }
 
     async fn round(&mut self) -> Result<NextRound, ApiFault> {
@@ -241,6 +242,8 @@ impl LockChecker {
             self.standing = Standing::Joined;
         }
         if self.result != result {
+            // A request counts only for the deferral in which it came.
+            self.me.lock_check_demand.store(false, Ordering::Relaxed);
             self.reports.send(KubernetesReport::LockChecked(result.clone())).await;
             self.result = result;
         }

@@ -31,10 +31,11 @@ mod status;
 mod summary;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use thiserror::Error;
-use tokio::sync::{SetOnce, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 
@@ -88,8 +89,8 @@ pub struct CandidateInfo {
     pub store: Arc<dyn Store>,
     /// Receives the candidate's published views.
     pub views: watch::Receiver<Arc<View>>,
-    /// Is set once a job, a named lock or a shard waits for a deferred check for pods with another lock.
-    pub lock_check_demand: Arc<SetOnce<()>>,
+    /// Whether a job, a named lock or a shard waits for a deferred check for pods with another lock.
+    pub lock_check_demand: Arc<AtomicBool>,
 }
 
 /// The handle of the tasks that label this sidecar's pod. It does nothing if labelling is turned off.

@@ -61,13 +61,15 @@ async fn token_floor(leases: &Leases, wanted: Revision) -> Result<Revision, Leas
     let mut found = leases.list_lock().await?;
     let of_list = version(found.metadata.resource_version)?;
     let Some(mut lease) = found.items.pop() else { return Ok(of_list) };
-    if version(lease.resource_version())? < wanted && wanted <= of_list {
-        lease.annotations_mut().insert(FLOOR_KEY.to_owned(), of_list.0.to_string());
-        // A conflict means that another write has had the same effect.
-        leases.replace_as(Some(STANDBY_MANAGER), &lease).await?;
-        return Ok(of_list);
+    let record = object::read(&lease).map_err(|fault| leases.fail(fault))?;
+    // Such a Lease was copied from another cluster. Candidates refuse it, and a write would hide that.
+    let is_copied = record.note.term.is_some_and(|term| term.token >= record.version);
+    if is_copied || record.version >= wanted || of_list < wanted {
+        return Ok(record.version);
     }
-    version(lease.resource_version())
+    lease.annotations_mut().insert(FLOOR_KEY.to_owned(), of_list.0.to_string());
+    let written = leases.replace_as(Some(STANDBY_MANAGER), &lease).await?;
+    version(written.unwrap_or(lease).resource_version())
 }
 
 async fn survey(leases: &Leases, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
