@@ -4,6 +4,8 @@
 //! A candidate that has read its lock looks for such pods (`conflicts.rs`). If there is none, it shows its lock and its
 //! store on its pod, looks again, and joins. So nobody waits for a pod that waits itself, or cannot use its store. Two pods
 //! can still miss each other. Then each sees the leader's label on the other when both lead, and one stands down.
+//!
+//! A candidate that has waited defers all this until it could lead, or until its application asks for a named lock.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

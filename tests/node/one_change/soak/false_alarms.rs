@@ -55,7 +55,8 @@ fn lose_node(release: &Release, changes: &[(&str, Value)], leader: &Value) -> Re
 /// What a sidecar logs when a guard makes it wait, or keeps its pod unready.
 const ALARMS: [&str; 2] = ["this sidecar does not lead: the pod", "this pod stays unready"];
 
-/// The longest time without a leader in each trouble, with the new pods' logs. Each rollout changes an annotation, and adds or removes a member.
+/// The longest time without a leader in each trouble, with the new pods' logs. Each rollout changes an annotation, and adds
+/// or removes a member.
 fn gaps(release: &Release, troubles: &[Trouble], has_guards: bool) -> Result<Vec<(Duration, String)>> {
     let changes = |number: usize| {
         let members = &["$ETCD", "$ETCD_2", "$ETCD_3", "$ETCD_4"][..3 + number % 2];
