@@ -1,10 +1,30 @@
 //! Identifiers and counters. Each has its own type, so that they cannot be mixed up.
 
+use std::borrow::Cow;
 use std::fmt;
+use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 
 use crate::protections::Sabotage;
 use crate::time::WallTime;
+
+/// The longest text from a store that is kept whole. The longest that Bellwether writes is a name of 255 characters in the
+/// record of a job.
+const TEXT_BYTES_MAX: usize = 1024;
+/// How much of a longer text is kept. A candidate's name has at most 253 bytes, so none equals a shortened text.
+const KEPT_BYTES: usize = 256;
+
+/// Limits a text that another program may have written, because it gets into responses and logs. A hash stands for the
+/// end of a long text, so different texts stay different. A text that is already shortened does not change.
+#[must_use]
+pub fn shortened(text: &str) -> Cow<'_, str> {
+    if text.len() <= TEXT_BYTES_MAX {
+        return text.into();
+    }
+    let mut hash = DefaultHasher::new();
+    hash.write(text.as_bytes());
+    format!("{}...(shortened:{:016x})", &text[..text.floor_char_boundary(KEPT_BYTES)], hash.finish()).into()
+}
 
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident($repr:ty)) => {
@@ -27,14 +47,14 @@ macro_rules! text {
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// Accepts any text, because another program may have written it into the store. This process's own
-            /// settings are checked when they are parsed.
+            /// Accepts any text, because another program may have written it into the store. A long one is
+            /// [`shortened`]. This process's own settings are checked when they are parsed.
             #[must_use]
             pub fn new(text: &str) -> Self {
-                Self(text.into())
+                Self(shortened(text).into())
             }
 
-            /// The text as it was given.
+            /// The text.
             #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
@@ -134,10 +154,10 @@ pub struct Address {
 }
 
 impl Address {
-    /// Accepts any text, because another program may have written it into the store.
+    /// Accepts any text, because another program may have written it into the store. A long one is [`shortened`].
     #[must_use]
     pub fn new(host_and_port: &str, protocol: Protocol) -> Self {
-        Self { host_and_port: host_and_port.into(), protocol }
+        Self { host_and_port: shortened(host_and_port).into(), protocol }
     }
 
     /// `host:port`
@@ -200,3 +220,20 @@ impl Server {
 /// A random text that tells a record from an earlier one with the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Uid(pub Arc<str>);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_text_that_bellwether_never_writes_is_shortened() {
+        let longest = "\u{1f411}".repeat(255);
+        assert_eq!(Identity::new(&longest).as_str(), longest);
+        for start in ["", "a", "ab", "abc"] {
+            let [one, other] = ["1", "2"].map(|end| Identity::new(&format!("{start}{longest}{longest}{end}")));
+            assert!((254..300).contains(&one.as_str().len()), "it must be longer than any candidate's name: {one}");
+            assert_ne!(one, other);
+            assert_eq!(Identity::new(one.as_str()), one, "an operator passes what is shown to force-release");
+        }
+    }
+}

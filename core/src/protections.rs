@@ -187,6 +187,8 @@ pub enum Sabotage {
     ReleaseUnnamed,
     /// A deputy goes on promising after it has sent a release.
     PromiseAfterRelease,
+    /// A deputy releases the lock although it has told the leader that it never will.
+    ReleaseAfterDismissal,
     /// A deputy that connects again gets the id that it had before.
     SameIdAgain,
     /// A process that resumes a term on a record keeps the deputy of the earlier one, and needs no promise.

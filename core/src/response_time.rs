@@ -45,11 +45,16 @@ impl ResponseTime {
         self.expected_max().saturating_mul(2)
     }
 
+    /// How long a leader's write may take. One that meets a conflict, or that waits for a read and another write, takes
+    /// up to four round trips.
+    pub(crate) const fn of_leaders_write(self) -> Duration {
+        self.0.saturating_mul(4)
+    }
+
     /// A leader renews early if the renewal might otherwise end after its right, but at most twice as often as usual.
-    /// A renewal that meets a conflict takes up to four round trips.
     pub(crate) fn renewal_interval(self, timings: &Timings) -> Duration {
         let usual = timings.keepalive_interval();
-        timings.right().saturating_sub(self.0.saturating_mul(4)).clamp(usual / 2, usual)
+        timings.right().saturating_sub(self.of_leaders_write()).clamp(usual / 2, usual)
     }
 
     pub(crate) fn fits(self, round_trips: u32, into: Duration) -> bool {

@@ -12,7 +12,12 @@ use super::reason::Reason;
 use super::succession::{HandoverRefusal, Standby, Successor};
 use crate::ids::{DeputyId, Identity, Priority, Revision, Term};
 use crate::protections::Sabotage;
-use crate::time::{Instant, Until};
+use crate::response_time::ResponseTime;
+use crate::time::{ClockReading, Instant, Until};
+
+/// The shortest attempt timeout while a deputy's promise runs out. The connection may lead to a server that was lost
+/// with the deputy, and the default promise leaves time for one more.
+const URGENT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What leadership wants from the lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +56,31 @@ pub(super) struct DeputyDesiredState {
     /// When the leader must send a read to find out whether it still reaches the store. The read is not needed if a
     /// request that was sent at or after this instant has had a response.
     pub(super) tests_store_at: Option<Instant>,
+    /// From this instant on, the leader cannot count on another promise.
+    pub(super) silent_from: Option<Instant>,
+}
+
+impl DeputyDesiredState {
+    /// Whether the deputy's last promise runs out, so that the leader stops unless the store responds soon.
+    pub(super) fn is_urgent(&self, now: ClockReading) -> bool {
+        self.silent_from.is_some_and(|at| now.boot >= at) && self.promised.is_some_and(|promised| !promised.passed(now))
+    }
+
+    /// After which time the adapter tries another connection for a request that is sent now.
+    pub(super) fn timeout_at(&self, now: ClockReading, usual: Duration, response_time: ResponseTime) -> Duration {
+        let Some(promised) = self.promised.filter(|_| self.is_urgent(now)) else { return usual };
+        // A late response counts for four timeouts, and is useful until the promise ends.
+        usual.min(URGENT_TIMEOUT.max(promised.remaining(now) / 4).max(response_time.expected_max()))
+    }
+}
+
+/// Which writes about its deputy a leader may try.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DeputyWrites {
+    Any,
+    OnlyDismissal,
+    /// The store still renews the lease, as etcd does under its CORRUPT alarm.
+    None,
 }
 
 /// Which deputy the writes of a leader name.
@@ -193,14 +223,14 @@ pub(super) struct LeaderDeadlines {
 }
 
 impl LeaderDeadlines {
-    /// The leadership deadline: the instant from which this candidate must not act as leader. `reconnect_by` does not
-    /// apply while there is a deputy's promise, because the promise shows that the leader is not cut off.
+    /// The leadership deadline: the instant from which this candidate must not act as leader.
     pub(super) fn earliest(&self) -> Until {
-        match self.promised {
+        let until = match self.promised {
             Some(promised) if Sabotage::PromiseAlone.is_on() => promised,
             Some(promised) => self.until.and(promised),
-            None => self.reconnect_by.map_or(self.until, |bound| self.until.at_most(bound)),
-        }
+            None => self.until,
+        };
+        self.reconnect_by.map_or(until, |bound| until.at_most(bound))
     }
 }
 
@@ -360,5 +390,33 @@ impl LeadershipLink {
     /// The term that this candidate leads now. `None` in jeopardy.
     pub(super) fn leading_term(&self) -> Option<Term> {
         self.term().filter(|_| !self.is_in_jeopardy())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::time::WallTime;
+
+    const NOW: ClockReading = ClockReading { boot: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(0) };
+    const USUAL: Duration = Duration::from_millis(2500);
+
+    fn dismissal_timeout(promise: Duration, silent_from: Option<Instant>) -> Duration {
+        let promised = Some(Until::from_renewal(NOW, promise, Duration::ZERO));
+        let desired = DeputyDesiredState { promised, silent_from, naming: Naming::Dismiss, ..Default::default() };
+        desired.timeout_at(NOW, USUAL, ResponseTime::default())
+    }
+
+    #[test]
+    fn a_dismissal_is_not_given_up_before_the_promise_ends() {
+        for promise in [3, 8].map(Duration::from_secs) {
+            let timeout = dismissal_timeout(promise, Some(NOW.boot));
+            assert!(timeout < USUAL && crate::response_time::response_limit(timeout) >= promise);
+        }
+    }
+
+    #[test]
+    fn the_dismissal_of_a_deputy_that_still_promises_is_not_urgent() {
+        assert_eq!(dismissal_timeout(Duration::from_secs(3), None), USUAL);
     }
 }

@@ -75,8 +75,12 @@ pub struct Ping {
     pub deputy: DeputyId,
     /// Grows with each ping for that id.
     pub number: u64,
-    /// The leader's `--failover-time`. The standby's own plays no part, so the two can differ in an update.
+    /// The leader's `--failover-time`, or more while the store is slow. The standby's own plays no part, so the two can
+    /// differ in an update.
     pub promise: Duration,
+    /// The leader cannot write a dismissal, so it asks the standby never to release for this id. In a promise, the
+    /// standby agrees to that.
+    pub dismisses: bool,
 }
 
 /// What a standby sends to the leader.
@@ -131,4 +135,6 @@ pub enum Dismissal {
     Closed,
     /// A better standby waits: it is on another machine, or it reaches the store and the deputy does not.
     Replaced,
+    /// etcd has raised its CORRUPT alarm, so it would refuse both a release and a later dismissal.
+    Corrupt,
 }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::contract::{DesiredState, LockUpdate, SeenHolder};
+use super::contract::{DeputyWrites, DesiredState, LockUpdate, SeenHolder};
 use super::etcd::{Alarms, TermEndQuery};
 use super::etcd_lock::EtcdLock;
 use super::event::Event;
@@ -141,8 +141,10 @@ impl Lock {
 
     /// Whether a write that names a deputy could succeed. If not, the leader should choose no new deputy: it would
     /// depend on the promises of a deputy that could release nothing.
-    pub(super) fn can_name_deputy(&self) -> bool {
-        self.contact() == StoreContact::Connected && !matches!(self, Self::Etcd(lock) if !lock.can_name_deputy())
+    pub(super) fn deputy_writes(&self) -> DeputyWrites {
+        let accepted = if let Self::Etcd(lock) = self { lock.deputy_writes() } else { DeputyWrites::Any };
+        let is_connected = self.contact() == StoreContact::Connected;
+        if accepted == DeputyWrites::Any && !is_connected { DeputyWrites::OnlyDismissal } else { accepted }
     }
 
     /// Tells a record lock which standbys have a heartbeat connection to this leader, so that it can find dead ones. In

@@ -27,7 +27,7 @@ mod term_log;
 mod view;
 
 pub use candidate::Candidate;
-pub use deputy::{CALLERS_MAX, PING_INTERVAL};
+pub use deputy::CALLERS_MAX;
 pub use diagnosis::{Ability, LeaderEvidence, PodFault, WorkStatus};
 pub use effect::{Effect, LabelUpdate, Role};
 pub use etcd_lock::{Rank, drop_second_keys, order_of_claims};

@@ -136,6 +136,8 @@ pub enum Notice {
     DeputyDelaysStop(Duration),
     /// That time has passed without either.
     DeputyGivesUp,
+    /// The store is slow, so this leader asks its deputy for promises of this length.
+    FailoverSlowed(Duration),
     /// This leader wants no deputy, but this standby has `--failover-time`. Reported once in a term.
     LeaderWithoutHeartbeat(Identity),
     /// This leader has a deputy, but keeps to a shorter lease than its own.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use super::limits::{FAILOVER_TIME_MIN, LEASE_TTL_MAX, LEASE_TTL_MIN, PROMISED_RIGHT_MIN, TIMING_MIN};
+use super::limits::{FAILOVER_TIME_MIN, LEASE_TTL_MAX, LEASE_TTL_MIN, TIMING_MIN};
 use crate::time::HumanDuration;
 
 /// One relation that does not hold, with both sides in the text.
@@ -58,16 +58,18 @@ pub enum TimingFault {
     /// The margin leaves too little of a promise.
     #[error(
         "--safety-margin: {margin} does not fit into --failover-time {failover_time}, because the leader also stops \
-         that long before its deputy releases the lock; --failover-time must be {PROMISED_RIGHT_MIN:?} longer than the \
-         margin, so raise it",
+         that long before its deputy releases the lock; choose at most {most}, or raise --failover-time",
         margin = HumanDuration(*.margin),
-        failover_time = HumanDuration(*.failover_time)
+        failover_time = HumanDuration(*.failover_time),
+        most = HumanDuration(*.most)
     )]
     MarginOutlastsPromise {
         /// P: `--failover-time`
         failover_time: Duration,
         /// The margin of a promise.
         margin: Duration,
+        /// The longest margin that fits.
+        most: Duration,
     },
     /// The work must be able to end before the deputy releases the lock.
     #[error(

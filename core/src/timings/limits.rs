@@ -8,8 +8,5 @@ pub const LEASE_TTL_MIN: Duration = Duration::from_secs(2);
 pub const LEASE_TTL_MAX: Duration = Duration::from_hours(1);
 /// The shortest keep-alive interval, attempt timeout and safety margin. Shorter ones cost more than they protect.
 pub(super) const TIMING_MIN: Duration = Duration::from_millis(10);
-/// The shortest `--failover-time`. Less leaves a leader no time to replace a deputy that has died.
-pub const FAILOVER_TIME_MIN: Duration = Duration::from_secs(2);
-/// What a promise must leave after its margin and the stop of the work: 750 ms until a silent deputy is dismissed, and
-/// time for that write.
-pub(super) const PROMISED_RIGHT_MIN: Duration = Duration::from_secs(1);
+/// The shortest `--failover-time`. With less, a ping would time out before TCP has repeated a lost packet (200 ms).
+pub const FAILOVER_TIME_MIN: Duration = Duration::from_secs(1);

@@ -2,12 +2,14 @@
 
 mod fault;
 mod limits;
+mod promise;
 
 use std::time::Duration;
 
 pub use self::fault::TimingFault;
+use self::limits::TIMING_MIN;
 pub use self::limits::{FAILOVER_TIME_MIN, LEASE_TTL_MAX, LEASE_TTL_MIN};
-use self::limits::{PROMISED_RIGHT_MIN, TIMING_MIN};
+pub use self::promise::{FAILOVER_TIME_DEFAULT, PING_INTERVAL_MAX, PromiseTimings};
 
 /// With a shorter lease TTL, a candidate can lose its lease while etcd elects its own leader. That takes 2 to 3 s; one
 /// of twelve elections took 3.03 s.
@@ -95,19 +97,10 @@ pub struct Timings {
     stop_time: Duration,
     drains_command: bool,
     failover_time: Option<Duration>,
+    /// The deputy is the default one, so nobody has asked for it.
+    is_deputy_default: bool,
     session_ttl: Duration,
     least_margin: Duration,
-}
-
-/// For how long a deputy's promise lets a leader lead.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct PromiseTimings {
-    /// P: `--failover-time`
-    pub failover_time: Duration,
-    /// Subtracted from each promise, because clocks run at different rates.
-    pub margin: Duration,
-    /// G: subtracted too, so that the work has ended before the release.
-    pub stop_time: Duration,
 }
 
 impl Timings {
@@ -135,6 +128,7 @@ impl Timings {
                 StopTime::Given(_) => request.drain_timeout.is_some(),
             },
             failover_time: request.failover_time,
+            is_deputy_default: false,
             least_margin: request.least_margin,
             session_ttl: request.session_ttl.unwrap_or(lease_ttl.min(with_deputy(LEASE_TTL_DEFAULT))),
         };
@@ -149,6 +143,43 @@ impl Timings {
         };
         let faults = timings.faults();
         if faults.is_empty() { Ok(timings) } else { Err(faults) }
+    }
+
+    /// The same with the default deputy, which changes no other timing.
+    ///
+    /// # Errors
+    /// Which timing conflicts with it, as a clause for people. A long lease does, because its user may rely on it to outlast a pause.
+    pub fn with_default_deputy(self) -> Result<Self, &'static str> {
+        let conflicts = [
+            (
+                "--lease-ttl is not between 8s and 15s",
+                !(FAILOVER_TIME_DEFAULT * 2..=LEASE_TTL_DEFAULT).contains(&self.lease_ttl),
+            ),
+            ("--answer-validity is above 1s", self.answer_validity > ANSWER_VALIDITY_DEFAULT),
+            ("--safety-margin is above 1s", self.least_margin > ANSWER_VALIDITY_DEFAULT),
+            ("the work needs time to stop", !self.stop_time.is_zero()),
+        ];
+        let with_deputy = Self { failover_time: Some(FAILOVER_TIME_DEFAULT), is_deputy_default: true, ..self };
+        conflicts.into_iter().find(|(_, conflicts)| *conflicts).map_or(Ok(with_deputy), |(why, _)| Err(why))
+    }
+
+    /// The same without a deputy.
+    #[must_use]
+    pub const fn without_deputy(self) -> Self {
+        Self { failover_time: None, is_deputy_default: false, ..self }
+    }
+
+    /// Whether the user has asked for a deputy. Only then is a missing one a fault, and only then does its promise
+    /// replace the reconnect window.
+    #[must_use]
+    pub const fn asks_for_deputy(&self) -> bool {
+        self.failover_time.is_some() && !self.is_deputy_default
+    }
+
+    /// Whether the lease is long because a deputy makes the failovers fast. A lock that is left behind then costs more
+    /// than a slow stop does.
+    pub(crate) fn has_long_lease(&self) -> bool {
+        self.failover_time.is_some() && self.lease_ttl > LEASE_TTL_DEFAULT
     }
 
     /// The timings for a shorter lease. The time to stop the work stays the same, because the user has promised it to
@@ -173,7 +204,7 @@ impl Timings {
     pub fn of_sessions(self) -> Self {
         let (lease_ttl, safety_margin) = (self.session_ttl, self.margin_of(self.session_ttl).max(self.least_margin));
         if lease_ttl == self.lease_ttl {
-            return Self { failover_time: None, ..self };
+            return self.without_deputy();
         }
         let rest = lease_ttl.saturating_sub(safety_margin);
         Self {
@@ -183,15 +214,14 @@ impl Timings {
             safety_margin,
             stop_time: Duration::ZERO,
             drains_command: false,
-            failover_time: None,
-            ..self
+            ..self.without_deputy()
         }
     }
 
     /// The timings by which a standby shows that it lives, and waits for its turn. A deputy's long lease is only for the
     /// leader.
     pub(crate) fn of_standby(self) -> Self {
-        if self.failover_time.is_some() && self.session_ttl < self.lease_ttl { self.of_sessions() } else { self }
+        if self.asks_for_deputy() && self.session_ttl < self.lease_ttl { self.of_sessions() } else { self }
     }
 
     /// The same for a session of named locks, which has no work to stop.
@@ -205,10 +235,10 @@ impl Timings {
         self.lease_ttl.saturating_sub(self.safety_margin + self.stop_time)
     }
 
-    /// How long a process that ends tries to release its lock. With a deputy the lease is long, and the deputy may be
-    /// stopping too. The first attempt may meet a dead connection.
+    /// How long a process that ends tries to release its lock. With a long lease it tries longer, because its
+    /// deputy may be stopping too, and the first attempt may meet a dead connection.
     pub(crate) fn last_release_time(&self) -> Duration {
-        self.failover_time.map_or(self.attempt_timeout, |_| self.drain_timeout.max(self.attempt_timeout * 2))
+        if self.has_long_lease() { self.drain_timeout.max(self.attempt_timeout * 2) } else { self.attempt_timeout }
     }
 
     fn faults(&self) -> Vec<TimingFault> {
@@ -333,9 +363,11 @@ impl Timings {
     /// `None` without a deputy.
     #[must_use]
     pub fn promise(&self) -> Option<PromiseTimings> {
-        let failover_time = self.failover_time?;
-        let margin = (failover_time / 5).max(SAFETY_MARGIN_DEFAULT_MIN).max(self.least_margin);
-        Some(PromiseTimings { failover_time, margin, stop_time: self.stop_time })
+        // An application that ignores `valid_for_ms` gets the same slack from the default as from a switchover.
+        let slack = if self.is_deputy_default { self.answer_validity } else { Duration::ZERO };
+        // So a failover with a slow store is no slower than it is by default without a deputy.
+        let longest = self.lease_ttl.min(LEASE_TTL_DEFAULT);
+        Some(PromiseTimings::new(self.failover_time?, self.least_margin.max(slack), self.stop_time, longest))
     }
 
     /// How long a leader may continue to lead after its keep-alive stream has ended, but never beyond `until`.
@@ -366,22 +398,6 @@ impl Timings {
     #[must_use]
     pub fn survives_etcd_election(&self) -> bool {
         self.lease_ttl >= ETCD_ELECTION_SAFE_TTL
-    }
-}
-
-impl PromiseTimings {
-    fn fault(self, lease_ttl: Duration) -> Option<TimingFault> {
-        let Self { failover_time, margin, stop_time } = self;
-        let most = failover_time.saturating_sub(margin.saturating_add(PROMISED_RIGHT_MIN));
-        if failover_time < FAILOVER_TIME_MIN {
-            Some(TimingFault::FailoverTooShort(failover_time))
-        } else if failover_time >= lease_ttl {
-            Some(TimingFault::FailoverOutlastsLease { failover_time, lease_ttl })
-        } else if margin.saturating_add(PROMISED_RIGHT_MIN) > failover_time {
-            Some(TimingFault::MarginOutlastsPromise { failover_time, margin })
-        } else {
-            (stop_time > most).then_some(TimingFault::StopOutlastsPromise { failover_time, stop_time, most })
-        }
     }
 }
 

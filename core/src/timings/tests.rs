@@ -147,12 +147,30 @@ fn the_timings_of_a_session_are_consistent_for_every_pair_of_leases() {
 
 #[test]
 fn a_failover_time_must_hold_the_stop_and_be_shorter_than_the_lease() {
-    assert!(matches!(faults(with_deputy(1, 300))[..], [TimingFault::FailoverTooShort(_)]));
+    let too_short = TimingsRequest { failover_time: Some(Duration::from_millis(999)), ..with_deputy(1, 300) };
+    assert!(matches!(faults(too_short)[..], [TimingFault::FailoverTooShort(_)]));
     assert!(matches!(faults(with_deputy(15, 15))[..], [TimingFault::FailoverOutlastsLease { .. }]));
     let stopping =
         |millis| TimingsRequest { stop_time: StopTime::Given(Duration::from_millis(millis)), ..with_deputy(3, 300) };
     assert_eq!(faults(stopping(1400)), []);
     assert!(faults(stopping(1401))[0].to_string().ends_with("choose at most 1s400ms, or raise --failover-time"));
+}
+
+#[test]
+fn below_two_seconds_the_heartbeat_scales_with_the_failover_time() {
+    for (failover_time, expected) in [(1, [125, 250, 250]), (2, [250, 500, 500]), (10, [250, 500, 2000])] {
+        let it = Timings::new(with_deputy(failover_time, 15)).expect("it is valid").promise().expect("it has a deputy");
+        assert_eq!([it.ping_interval(), it.answer_timeout(), it.margin].map(|time| time.as_millis()), expected);
+    }
+}
+
+#[test]
+fn a_promise_grows_with_the_response_time_up_to_the_default_lease() {
+    let promise = Timings::new(with_deputy(3, 300)).expect("it is valid").promise().expect("it has a deputy");
+    for (requests, length, margin) in [(1, 3, 600), (7, 10, 2000), (60, 15, 3000)] {
+        let asked = promise.length_for(Duration::from_secs(requests));
+        assert_eq!((asked.as_secs_f64().round(), promise.margin_of(asked).as_millis()), (f64::from(length), margin));
+    }
 }
 
 #[test]

@@ -353,6 +353,51 @@ fn a_replacement_that_fails_is_tried_again() {
     assert!(scene.is_closed(old));
 }
 
+/// Refuses the token of the next keep-alive, and returns how long the candidate waits before it sends another one.
+fn refuse_token(scene: &mut CandidateTest) -> Duration {
+    scene.until_next_keep_alive();
+    let refused = scene.now().boot;
+    scene.fail(Operation::KeepAlive, CallErrorKind::Unauthenticated);
+    scene.until_next_keep_alive();
+    scene.now().boot.since(refused)
+}
+
+fn warnings(scene: &CandidateTest) -> usize {
+    scene.told(|it| {
+        matches!(
+            it,
+            Notice::EtcdFailed { operation: Operation::KeepAlive, .. }
+                | Notice::StreamEnded { .. }
+                | Notice::RenewalFailed(_)
+        )
+    })
+}
+
+#[test]
+fn a_keep_alive_with_a_refused_token_is_repeated_at_once_and_only_a_second_refusal_is_reported() {
+    let mut scene = CandidateTest::new().leader();
+    for _ in 0..2 {
+        assert_eq!(refuse_token(&mut scene), Duration::ZERO);
+        scene.answer_all();
+    }
+    refuse_token(&mut scene);
+    assert_eq!(warnings(&scene), 0);
+    assert!(refuse_token(&mut scene) > Duration::ZERO);
+    assert_eq!(warnings(&scene), 3, "the error, the failed renewal and the reconnect window");
+}
+
+/// The keep-alive is slow because it waits for a login, and the other endpoint still has the old token.
+#[test]
+fn a_hedge_with_a_refused_token_is_repeated_at_once_and_is_no_second_refusal() {
+    let mut scene = CandidateTest::with_endpoints(2).leader();
+    refuse_token(&mut scene);
+    scene.lose_all();
+    scene.pass(HEDGE);
+    scene.fail(Operation::KeepAlive, CallErrorKind::Unauthenticated);
+    assert!(scene.is_pending(Operation::KeepAlive));
+    assert_eq!(warnings(&scene), 0);
+}
+
 #[test]
 fn answers_of_strangers_and_of_closed_streams_are_ignored() {
     let mut scene = CandidateTest::new().leader();

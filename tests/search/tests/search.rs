@@ -27,7 +27,7 @@ mod controls {
         for bound in bounds {
             for control in bound.controls() {
                 let findings = bound.search(Some(*control));
-                assert!(findings.show_harm(), "{control:?}: {findings}");
+                assert!(findings.show_harm(), "{}, {control:?}: {findings}", bound.name());
             }
         }
     }

@@ -192,12 +192,7 @@ impl Candidate {
     }
 
     fn standing(&self, now: ClockReading) -> Standing {
-        self.leadership.standing(
-            now,
-            self.lock.reaches_store(),
-            self.lock.last_round_trip(),
-            self.lock.can_name_deputy(),
-        )
+        self.leadership.standing(now, self.lock.reaches_store(), self.lock.last_round_trip(), self.lock.deputy_writes())
     }
 
     fn handle_heartbeat(&mut self, now: ClockReading, event: HeartbeatEvent) {
@@ -214,7 +209,7 @@ impl Candidate {
         let state = |it: &Self| {
             it.heartbeat
                 .as_ref()
-                .map(|_| (it.leadership.public_state(), it.lock.reaches_store(), it.lock.can_name_deputy()))
+                .map(|_| (it.leadership.public_state(), it.lock.reaches_store(), it.lock.deputy_writes()))
         };
         for _ in 0..2 {
             let before = state(self);

@@ -6,6 +6,8 @@
 //!            Over ←─────────a write without a deputy─────────── Dismissing
 //! ```
 //!
+//! A deputy's answer that it will never release leads to `Over` from any stage.
+//!
 //! The leader chooses the id, and a new one for each connection. Whoever can read the lock knows the key and the named
 //! id. But nobody can promise for that id on another connection.
 //!
@@ -18,7 +20,7 @@ use std::time::Duration;
 use super::callers::hang_up;
 use super::store_loss::StoreLoss;
 use super::{Activity, Standing};
-use crate::election::contract::Naming;
+use crate::election::contract::{DeputyWrites, Naming};
 use crate::election::effect::Effect;
 use crate::election::heartbeat::{Dismissal, Fitness, HeartbeatEffect, NamedDeputy, Offer, Ping};
 use crate::election::notice::Notice;
@@ -28,14 +30,6 @@ use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, Until};
 use crate::timings::PromiseTimings;
 
-/// A failover comes up to this much earlier than the failover time, and the leader's right is up to this much shorter.
-pub const PING_INTERVAL: Duration = Duration::from_millis(250);
-/// How long a ping may wait for its answer. The last promise is then 750 ms old, and the rest of it is left for the
-/// dismissal. It counts from a ping, so that a leader that was paused does not blame its deputy.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
-/// When a ping has waited this long, the leader reads the lock. The response usually arrives before the ping's timeout,
-/// and then does not delay the dismissal.
-const STORE_TEST_DELAY: Duration = Duration::from_millis(250);
 /// No more pings are sent while this many have no answer. If only the answers are lost, pings would keep the deputy
 /// from releasing for a leader that cannot lead.
 const OPEN_PINGS_MAX: usize = 4;
@@ -55,7 +49,7 @@ enum Stage {
     Named,
     /// The lock may name it until a later write is confirmed. Its promises still count.
     Dismissing,
-    /// The lock does not name it, and never will.
+    /// It can never release: the lock does not name it and never will, or it has given its word.
     Over,
 }
 
@@ -64,6 +58,7 @@ enum Stage {
 pub(super) struct Appointment {
     id: DeputyId,
     offer: Offer,
+    timings: PromiseTimings,
     /// `None` after the connection has ended.
     caller: Option<CallerId>,
     stage: Stage,
@@ -75,6 +70,8 @@ pub(super) struct Appointment {
     /// The oldest of them has timed out, and the dismissal waits for the store.
     is_overdue: bool,
     pings_sent: u64,
+    /// When the promise ends that the last ping has asked for, and how long it is.
+    asked: (Instant, Duration),
     /// `None` while the leader does not want promises.
     ping_at: Option<Instant>,
     /// How many promises in a row had ended before they arrived.
@@ -83,11 +80,12 @@ pub(super) struct Appointment {
 }
 
 impl Appointment {
-    pub(super) fn new(now: Instant, id: DeputyId, caller: CallerId, offer: Offer) -> Self {
+    pub(super) fn new(now: Instant, id: DeputyId, caller: CallerId, offer: Offer, timings: PromiseTimings) -> Self {
         let (caller, stage, open) = (Some(caller), Stage::Tried, VecDeque::new());
         Self {
             id,
             offer,
+            timings,
             caller,
             stage,
             began: now,
@@ -95,6 +93,7 @@ impl Appointment {
             open,
             is_overdue: false,
             pings_sent: 0,
+            asked: (now, timings.failover_time),
             ping_at: None,
             late_promises: 0,
             store_loss: StoreLoss::None,
@@ -122,7 +121,16 @@ impl Appointment {
     /// A standby that the lock cannot name is dismissed without a write, so that needs no test.
     fn store_test_for_ping(&self) -> Option<Instant> {
         let needs_test = matches!(self.stage, Stage::Naming | Stage::Named) && !Sabotage::NoStoreTest.is_on();
-        self.open.front().filter(|_| needs_test).map(|(_, sent)| sent.boot.after(STORE_TEST_DELAY))
+        self.ping_late_at().filter(|_| needs_test)
+    }
+
+    fn ping_late_at(&self) -> Option<Instant> {
+        self.open.front().map(|(_, sent)| sent.boot.after(self.timings.store_test_delay()))
+    }
+
+    /// When a ping is late, or a past instant if the connection has ended.
+    pub(super) fn silent_from(&self) -> Option<Instant> {
+        if self.caller.is_some() { self.ping_late_at() } else { Some(self.began) }
     }
 
     pub(super) fn is_named(&self) -> bool {
@@ -163,7 +171,7 @@ impl Appointment {
     }
 
     /// Sends the ping that is due, and dismisses a deputy that is silent.
-    pub(super) fn advance(&mut self, now: ClockReading, me: Standing, timings: PromiseTimings, out: &mut Outbox) {
+    pub(super) fn advance(&mut self, now: ClockReading, me: Standing, out: &mut Outbox) {
         if self.is_silent(now.boot, me) {
             self.dismiss(Dismissal::Silent, out);
         }
@@ -183,11 +191,25 @@ impl Appointment {
         };
         if self.open.len() < OPEN_PINGS_MAX && self.ping_at.is_none_or(|at| now.boot >= at) {
             self.pings_sent += 1;
-            let ping = Ping { deputy: self.id, number: self.pings_sent, promise: timings.failover_time };
+            let promise = self.next_promise(now.boot, me, out);
+            let ping =
+                Ping { deputy: self.id, number: self.pings_sent, promise, dismisses: me.writes == DeputyWrites::None };
             self.open.push_back((ping, now));
-            self.ping_at = Some(now.boot.after(PING_INTERVAL));
+            self.ping_at = Some(now.boot.after(self.timings.ping_interval()));
             out.push(Effect::Heartbeat(HeartbeatEffect::Ping(caller, ping)));
         }
+    }
+
+    /// No promise ends before an earlier one. Answers and the work may rely on that one, but the deputy may have
+    /// forgotten it, because the lock has not named it for a moment.
+    fn next_promise(&mut self, now: Instant, me: Standing, out: &mut Outbox) -> Duration {
+        let (last_end, last_length) = self.asked;
+        let length = self.timings.length_for(me.response_time.of_leaders_write()).max(last_end.since(now));
+        if length > last_length && last_length == self.timings.failover_time {
+            out.report(Notice::FailoverSlowed(length));
+        }
+        self.asked = (now.after(length), length);
+        length
     }
 
     /// Whether it has just missed one of its first pings.
@@ -202,7 +224,7 @@ impl Appointment {
 
     fn answer_deadline(&self) -> Option<Instant> {
         let oldest = self.open.front().filter(|_| !matches!(self.stage, Stage::Dismissing | Stage::Over));
-        oldest.map(|(_, sent)| sent.boot.after(ANSWER_TIMEOUT))
+        oldest.map(|(_, sent)| sent.boot.after(self.timings.answer_timeout()))
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -212,18 +234,17 @@ impl Appointment {
     }
 
     /// A promise counts from when its ping was sent, because the deputy cannot have begun to wait earlier.
-    pub(super) fn on_promise(
-        &mut self,
-        now: ClockReading,
-        ping: Ping,
-        me: Standing,
-        timings: PromiseTimings,
-        out: &mut Outbox,
-    ) {
-        let Some((_, sent)) = self.open.pop_front_if(|(open, _)| *open == ping) else { return };
+    pub(super) fn on_promise(&mut self, now: ClockReading, ping: Ping, me: Standing, out: &mut Outbox) {
+        let is_answered = |open: &Ping| *open == Ping { dismisses: open.dismisses, ..ping };
+        let Some((_, sent)) = self.open.pop_front_if(|(open, _)| is_answered(open)) else { return };
+        if ping.dismisses {
+            self.dismiss(Dismissal::Corrupt, out);
+            return self.stage = Stage::Over;
+        }
         let sent = if Sabotage::PromiseFromAnswer.is_on() { now } else { sent };
-        let margin = if Sabotage::NoPromiseMargin.is_on() { Duration::ZERO } else { timings.margin };
-        let until = Until::from_renewal(sent, timings.failover_time, margin).earlier(timings.stop_time);
+        let margin =
+            if Sabotage::NoPromiseMargin.is_on() { Duration::ZERO } else { self.timings.margin_of(ping.promise) };
+        let until = Until::from_renewal(sent, ping.promise, margin).earlier(self.timings.stop_time);
         self.promised = Some(until);
         // After a pause of the leader all open pings are late once. If that goes on, the leader can never lead.
         self.late_promises = if until.passed(now) { self.late_promises + 1 } else { 0 };

@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use super::pledge::Pledge;
-use super::{Activity, PING_INTERVAL, Standing};
+use super::{Activity, Standing};
 use crate::election::contract::{SeenHolder, SeenLeader};
 use crate::time::Instant;
-use crate::timings::Timings;
+use crate::timings::{PING_INTERVAL_MAX, Timings};
 
 /// In etcd and behind a pooler, only a read shows the dismissal. A usual stop takes this much longer there.
 const READ_INTERVAL: Duration = Duration::from_millis(250);
@@ -36,6 +36,8 @@ pub(super) struct DelayedStop {
     /// How long a promise lasts.
     promise: Duration,
     gives_up_at: Instant,
+    /// When it gives up if neither the leader nor the store is there. `None` with a long lease, whose expiry takes long.
+    gives_up_alone_at: Option<Instant>,
     /// How long it tries beyond its promise.
     release_time: Duration,
     next_read: Instant,
@@ -45,15 +47,17 @@ impl DelayedStop {
     pub(super) fn new(now: Instant, pledge: Option<&Pledge>, timings: &Timings) -> Self {
         let drained_at = now.after(timings.drain_timeout());
         let promise_left = pledge.and_then(Pledge::promised_until).map_or(Duration::ZERO, |until| until.since(now));
+        // The first read may meet a dead connection.
+        let release_time = timings.attempt_timeout() * 2;
         let mut stop = Self {
             stage: StopStage::Reading,
             began: now,
             drained_at,
             // The leader chooses the length, and the last promise can be a ping old.
-            promise: promise_left + PING_INTERVAL,
+            promise: promise_left + PING_INTERVAL_MAX,
             gives_up_at: drained_at,
-            // The first read may meet a dead connection.
-            release_time: timings.attempt_timeout() * 2,
+            gives_up_alone_at: (!timings.has_long_lease()).then(|| now.after(release_time)),
+            release_time,
             next_read: now,
         };
         stop.outlast(now, pledge);
@@ -63,6 +67,13 @@ impl DelayedStop {
     fn outlast(&mut self, now: Instant, pledge: Option<&Pledge>) {
         let may_release_at = pledge.and_then(Pledge::promised_until).map_or(now, |until| until.max(now));
         self.gives_up_at = self.gives_up_at.max(may_release_at.after(self.release_time));
+    }
+
+    /// The leader's connection has ended, so nobody needs its promises, and only the release is left to try.
+    pub(super) fn on_leader_gone(&mut self) {
+        if let Some(at) = self.gives_up_alone_at.filter(|_| self.stage == StopStage::Reading) {
+            self.gives_up_at = self.gives_up_at.min(at);
+        }
     }
 
     /// Only an answered read ends the promises, because without the store it could not release.

@@ -6,7 +6,7 @@ use super::appointment::Appointment;
 use super::callers::{Callers, Merit, hang_up};
 use super::slow::SlowStandbys;
 use super::{Activity, Standing};
-use crate::election::contract::Naming;
+use crate::election::contract::{DeputyWrites, Naming};
 use crate::election::heartbeat::{Dismissal, Fitness, Offer, StandbyMessage};
 use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
@@ -69,11 +69,10 @@ impl LeaderSide {
         me: Standing,
         out: &mut Outbox,
     ) {
-        let timings = self.timings;
         match (self.appointment_on(caller), message) {
             (Some(appointment), StandbyMessage::Promise { ping, fitness }) => {
                 appointment.set_fitness(fitness);
-                appointment.on_promise(now, ping, me, timings, out);
+                appointment.on_promise(now, ping, me, out);
             }
             (Some(appointment), StandbyMessage::Offer(offer)) => appointment.set_fitness(offer.fitness),
             (None, StandbyMessage::Offer(Offer { fitness: Fitness::Stops, .. })) => {
@@ -111,7 +110,7 @@ impl LeaderSide {
             self.end_term(out);
         }
         self.advance_appointment(now, me, out);
-        if me.activity.wants_deputy() && me.can_name {
+        if me.activity.wants_deputy() && me.writes == DeputyWrites::Any {
             self.choose(now, me, out);
         }
         self.skip_dismissal_in_a_control(out);
@@ -131,7 +130,7 @@ impl LeaderSide {
             {
                 out.report(Notice::StandbySlow { standby: standby.clone(), penalty });
             }
-            appointment.advance(now, me, self.timings, out);
+            appointment.advance(now, me, out);
         }
         if let Some(mut ended) = term.appointment.take_if(|appointment| appointment.is_over()) {
             ended.hang_up(out);
@@ -146,7 +145,7 @@ impl LeaderSide {
         match &mut term.appointment {
             None => {
                 let id = DeputyId(out.random.number());
-                term.appointment = Some(Appointment::new(now.boot, id, caller, offer.clone()));
+                term.appointment = Some(Appointment::new(now.boot, id, caller, offer.clone(), self.timings));
                 self.callers.on_gone(caller);
                 self.advance_appointment(now, me, out);
             }
@@ -192,6 +191,10 @@ impl LeaderSide {
 
     pub(super) fn tests_store_at(&self) -> Option<Instant> {
         self.appointment()?.tests_store_at()
+    }
+
+    pub(super) fn silent_from(&self) -> Option<Instant> {
+        self.appointment()?.silent_from()
     }
 
     pub(super) fn is_called_by(&self, standby: &Identity) -> bool {

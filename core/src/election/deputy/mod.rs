@@ -4,7 +4,8 @@
 //! The leader pings its deputy, and each answer promises to send no release for the failover time. A leader whose lock
 //! may name a deputy is *bound*: it leads only while its lease and such a promise both last. The deputy releases only
 //! after its promise has ended, and only a version of the lock that names it. The leader becomes *free* again by
-//! replacing that version. So either the release or the dismissal succeeds, and never both.
+//! replacing that version. So either the release or the dismissal succeeds, and never both. If the store
+//! refuses all writes but still renews the lease, the deputy's word that it will never release frees the leader too.
 //!
 //! All other candidates still wait for the whole lease, and need no rule.
 //!
@@ -30,16 +31,16 @@ mod store_loss;
 
 use std::time::Duration;
 
-pub use self::appointment::PING_INTERVAL;
 pub use self::callers::CALLERS_MAX;
 use self::leader::LeaderSide;
 use self::standby::StandbySide;
-use super::contract::{DeputyDesiredState, SeenHolder};
+use super::contract::{DeputyDesiredState, DeputyWrites, SeenHolder};
 use super::heartbeat::HeartbeatEvent;
 use super::outbox::Outbox;
 use super::settings::Settings;
 use super::view::DeputyView;
 use crate::ids::{DeputyId, Identity, Revision};
+use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
 use crate::timings::Timings;
 
@@ -52,8 +53,8 @@ pub(super) struct Standing {
     pub(super) reaches_store: bool,
     /// When the newest request was sent to which the store has responded.
     pub(super) last_round_trip: Option<Instant>,
-    /// The store would accept a write that names a deputy.
-    pub(super) can_name: bool,
+    pub(super) response_time: ResponseTime,
+    pub(super) writes: DeputyWrites,
     /// Its pod is deleted, or is a Job's.
     pub(super) ends_soon: bool,
     /// When the grace period of its pod ends.
@@ -154,6 +155,7 @@ impl Heartbeat {
             naming: self.leader.naming(),
             task: self.standby.task(),
             tests_store_at: self.leader.tests_store_at(),
+            silent_from: self.leader.silent_from(),
         }
     }
 

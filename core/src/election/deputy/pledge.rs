@@ -22,6 +22,8 @@ enum Stage {
     Promised { until: Instant, checks: u8 },
     /// It never promises for this id again.
     GivenUp,
+    /// It never releases for this id. The leader hangs up when it has heard that.
+    Dismissed,
 }
 
 /// The promises for one id. A leader gives out the next id only when the lock cannot name this one any more, so a
@@ -51,12 +53,16 @@ impl Pledge {
     pub(super) fn after(before: Option<Self>, now: Instant, token: Revision, ping: Ping) -> Self {
         let before = before.filter(|before| (before.token, before.id) == (token, ping.deputy));
         let until = if Sabotage::NoPromiseWait.is_on() { now } else { now.after(ping.promise) };
-        let until = match before.map(|before| before.stage) {
-            Some(Stage::Promised { until: earlier, checks: 0 }) => until.max(earlier),
-            Some(Stage::Promised { .. } | Stage::GivenUp) | None => until,
+        let stage = match before.map(|before| before.stage) {
+            _ if ping.dismisses && !Sabotage::ReleaseAfterDismissal.is_on() => Stage::Dismissed,
+            Some(Stage::Dismissed) => Stage::Dismissed,
+            Some(Stage::Promised { until: earlier, checks: 0 }) => {
+                Stage::Promised { until: until.max(earlier), checks: 0 }
+            }
+            Some(Stage::Promised { .. } | Stage::GivenUp) | None => Stage::Promised { until, checks: 0 },
         };
         let was_named = before.is_some_and(|before| before.was_named);
-        Self { token, id: ping.deputy, stage: Stage::Promised { until, checks: 0 }, was_named }
+        Self { token, id: ping.deputy, stage, was_named }
     }
 
     /// `read_by`: a deputy that stops also reads while its promise lasts.
@@ -64,11 +70,16 @@ impl Pledge {
         match self.stage {
             Stage::Promised { until, .. } => StandbyLockTask::Check { from: read_by.map_or(until, |at| at.min(until)) },
             Stage::GivenUp => StandbyLockTask::Release(self.id),
+            Stage::Dismissed => StandbyLockTask::None,
         }
     }
 
     pub(super) const fn promised_until(&self) -> Option<Instant> {
         if let Stage::Promised { until, .. } = self.stage { Some(until) } else { None }
+    }
+
+    pub(super) fn is_dismissed(&self) -> bool {
+        self.stage == Stage::Dismissed
     }
 
     /// Whether the lock names it, or no read from `since` on has shown the opposite.
@@ -82,7 +93,7 @@ impl Pledge {
 
     pub(super) fn judge(&mut self, now: Instant, leader: &SeenLeader) -> Verdict {
         let is_named = self.is_named(leader);
-        if leader.token != self.token || (self.was_named && !is_named) {
+        if leader.token != self.token || (self.was_named && !is_named && !self.is_dismissed()) {
             return Verdict::Ends;
         }
         self.was_named = is_named;
@@ -97,7 +108,7 @@ impl Pledge {
                 self.stage = Stage::Promised { until: now.after(CHECK_INTERVAL), checks: checks + 1 };
                 Verdict::Stays
             }
-            Stage::GivenUp => Verdict::Stays,
+            Stage::GivenUp | Stage::Dismissed => Verdict::Stays,
         }
     }
 }

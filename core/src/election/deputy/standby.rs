@@ -143,6 +143,9 @@ impl StandbySide {
 
     pub(super) fn take_due_stop(&mut self, now: Instant, me: Standing, seen: &SeenHolder, out: &mut Outbox) -> bool {
         self.stop.iter_mut().for_each(|stop| stop.advance(now, me, self.pledge.as_ref(), seen));
+        if !self.called.as_ref().is_some_and(|called| matches!(called.dial, Dial::Open { .. })) {
+            self.stop.iter_mut().for_each(DelayedStop::on_leader_gone);
+        }
         if self.stop.is_some_and(|stop| stop.stage() == StopStage::Releasing) {
             self.close(now, out);
         }
@@ -180,8 +183,9 @@ impl StandbySide {
 
     fn judge_pledge(&mut self, now: Instant, leader: &SeenLeader, out: &mut Outbox) {
         let Some(pledge) = &mut self.pledge else { return };
-        let verdict = pledge.judge(now, leader);
         let is_chosen = matches!(self.called, Some(Called { dial: Dial::Open { is_chosen: true, .. }, .. }));
+        // No other connection gets pings for its id.
+        let verdict = if pledge.is_dismissed() && !is_chosen { Verdict::Ends } else { pledge.judge(now, leader) };
         let closes = match verdict {
             // A leader that has no answer to its dismissal yet still needs promises.
             Verdict::Stays | Verdict::Ends => false,
@@ -201,7 +205,7 @@ impl StandbySide {
     /// When the pings have stopped too, the leader has hung up. But a proxy can hide that.
     fn close_if_dismissed(&mut self, now: Instant, out: &mut Outbox) {
         if let Some(Called { dial: Dial::Open { is_chosen: true, sent: (at, _), .. }, .. }) = self.called
-            && self.pledge.is_none()
+            && self.pledge.is_none_or(|pledge| pledge.is_dismissed())
             && now >= at.after(OFFER_INTERVAL)
         {
             self.close(now, out);

@@ -168,10 +168,8 @@ impl EtcdLock {
     pub(super) fn set_desired_state(&mut self, now: ClockReading, desired: DesiredState) -> bool {
         let task = desired.task;
         let before = std::mem::replace(&mut self.link.desired, desired);
-        let promise_ended = before.deputy.promised.is_some() && self.link.desired.deputy.promised.is_none();
-        if let Some(lease) = self.held_lease_mut().filter(|_| promise_ended) {
-            // The reconnect window did not apply while a deputy's promise lasted. The next failure opens it again.
-            lease.keep_alives.cancel_reconnect_window();
+        if !self.has_reconnect_window() {
+            self.change_lease(|lease| lease.keep_alives.cancel_reconnect_window());
         }
         if task != before.task {
             match task {

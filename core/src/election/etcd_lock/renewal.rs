@@ -23,7 +23,9 @@ use super::lease::{
 use super::requests::timeout_error;
 use crate::election::contract::LockStatus;
 use crate::election::effect::Effect;
-use crate::election::etcd::{Body, Call, CallError, CallResult, CandidateKey, EtcdEffect, Header, LockKey, Operation};
+use crate::election::etcd::{
+    Body, Call, CallError, CallErrorKind, CallResult, CandidateKey, EtcdEffect, Header, LockKey, Operation,
+};
 use crate::election::notice::{Notice, RenewalFailure};
 use crate::election::reason::Reason;
 use crate::ids::{EndpointId, OpId, StreamId};
@@ -338,6 +340,10 @@ impl EtcdLock {
             // The stream was open only for a late response.
             return;
         }
+        // Tokens expire, so an endpoint's first refusal is no failure. The adapter logs in for the next stream.
+        if error.kind == CallErrorKind::Unauthenticated && lease.renewals.on_token_refused(stream.endpoint) {
+            return lease.renewals.retry_at(now.boot);
+        }
         let none_left = lease.renewals.lacks_stream();
         if failed.is_empty() {
             lease.renewals.renew_by(now.boot);
@@ -352,17 +358,22 @@ impl EtcdLock {
     }
 
     /// A leader that has lost its stream may be cut off from etcd. So its leadership also ends with
-    /// `--reconnect-window`, unless a renewal succeeds by then or a deputy's promise shows that it is not cut off.
-    /// After that end, `/leader` responds with 503, and the leader is in jeopardy.
+    /// `--reconnect-window`, unless a renewal succeeds by then. After that end, `/leader` responds with 503, and the
+    /// leader is in jeopardy.
     fn open_reconnect_window(&mut self, now: ClockReading) {
         let window = self.settings.timings.reconnect_window();
-        let (is_leading, has_deputy) =
-            (self.link.leading_term().is_some(), self.link.desired.deputy.promised.is_some());
-        let Some(lease) = self.held_lease_mut().filter(|_| is_leading) else { return };
-        if lease.keep_alives.open_reconnect_window(now.boot.after(window)) && !has_deputy {
+        let applies = self.link.leading_term().is_some() && self.has_reconnect_window();
+        let Some(lease) = self.held_lease_mut().filter(|_| applies) else { return };
+        if lease.keep_alives.open_reconnect_window(now.boot.after(window)) {
             let left = self.deadlines().map_or(Duration::ZERO, |deadlines| deadlines.earliest().remaining(now));
             self.report(Notice::StreamEnded { window: left });
         }
+    }
+
+    /// A deputy's promise shows that the leader is not cut off. Who asks for a deputy wants to outlast an outage of etcd
+    /// with it, so there the promise replaces the window.
+    pub(super) fn has_reconnect_window(&self) -> bool {
+        self.link.desired.deputy.promised.is_none() || !self.settings.timings.asks_for_deputy()
     }
 
     /// The certificates or the password have changed. The next keep-alive uses a new stream, and the old stream is

@@ -21,7 +21,9 @@ mod worker;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::contract::{DeputyDesiredState, DesiredState, LeaderDeadlines, LockTask, LockUpdate, StandbySearch};
+use super::contract::{
+    DeputyDesiredState, DeputyWrites, DesiredState, LeaderDeadlines, LockTask, LockUpdate, StandbySearch,
+};
 use super::deputy::{Activity, Standing};
 use super::effect::Effect;
 use super::event::LockCheck;
@@ -181,7 +183,7 @@ impl Leadership {
         now: ClockReading,
         reaches_store: bool,
         last_round_trip: Option<Instant>,
-        can_name: bool,
+        writes: DeputyWrites,
     ) -> Standing {
         let relied_until = self.responses_valid_until.max(self.inherited_responses_until).unwrap_or(now.boot);
         let has_lease = self.deadlines.is_some_and(|deadlines| !deadlines.until.passed(now));
@@ -199,7 +201,8 @@ impl Leadership {
             CandidateState::Standby => Activity::StandingBy,
         };
         let ends_soon = self.deletion != Deletion::None || self.is_of_job();
-        Standing { activity, relied_until, reaches_store, last_round_trip, can_name, ends_soon, ends_by: self.ends_by }
+        let Self { response_time, ends_by, .. } = *self;
+        Standing { activity, relied_until, reaches_store, last_round_trip, response_time, writes, ends_soon, ends_by }
     }
 
     pub(super) fn on_update(&mut self, now: ClockReading, update: LockUpdate, out: &mut Outbox) {
@@ -274,7 +277,7 @@ impl Leadership {
             Reason::UntilPassed
         } else if deadlines.earliest().clock_jumped(now) {
             Reason::ClockJumped
-        } else if deadlines.promised.is_some() {
+        } else if deadlines.promised.is_some_and(|promised| promised.passed(now)) {
             Reason::PromiseEnded
         } else {
             Reason::StreamEnded

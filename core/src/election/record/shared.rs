@@ -64,7 +64,8 @@ pub struct RecordSpec {
 pub struct Holder(Arc<str>);
 
 impl Holder {
-    /// Accepts any text, because another program may have written it.
+    /// Accepts any text, because another program may have written it. It stays whole, because a standby writes it back.
+    /// So show only its [`identity`](Self::identity), which has a limit.
     #[must_use]
     pub fn new(text: &str) -> Self {
         Self(text.into())

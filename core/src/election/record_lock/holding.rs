@@ -199,7 +199,7 @@ impl RecordLock {
     /// A claim that is under way may still succeed. So may one that has timed out, which matters to a process that ends
     /// and would leave a deputy's long lease behind.
     pub(super) fn awaits_claim(&self) -> bool {
-        let waits_longer = self.link.is_leaving() && self.settings.timings.promise().is_some();
+        let waits_longer = self.link.is_leaving() && self.settings.timings.has_long_lease();
         let may_arrive = self.observed.record().is_some_and(|record| self.writes.has_claim_in_doubt(record));
         self.writes.in_flight().is_some_and(|writing| writing.kind == WriteKind::Acquire)
             || (waits_longer && may_arrive)

@@ -42,7 +42,11 @@ impl RecordLock {
     /// Until the change is forgotten, a slow restart of the server stops the leader, and then costs the longest lease.
     pub(super) fn report_lease_change(&mut self, write_kind: WriteKind, timings: Timings, record: &SharedRecord) {
         let is_new = write_kind != WriteKind::Renew || timings != self.hold.timings();
-        if is_new && timings != self.settings.timings && self.settings.peer().is_some() {
+        if is_new
+            && timings != self.settings.timings
+            && self.settings.peer().is_some()
+            && self.settings.timings.asks_for_deputy()
+        {
             let remaining = record.note.lease_change.map_or(REMEMBERED_FOR, |change| change.remaining);
             self.out.report(Notice::LeaseNotRaisedYet { lease: timings.lease_ttl(), remaining });
         }

@@ -22,20 +22,21 @@ const NO_RECORD: Revision = Revision(0);
 const NO_CHANGE_PAUSE: Duration = Duration::from_millis(500);
 
 impl RecordLock {
-    fn send(&mut self, call: RecordCall) -> OpId {
-        let (id, timeout) = (self.out.next_op(), self.attempt_timeout());
+    fn send(&mut self, now: ClockReading, call: RecordCall) -> OpId {
+        let (id, timeout) =
+            (self.out.next_op(), self.link.desired.deputy.timeout_at(now, self.attempt_timeout(), self.response_time));
         self.out.push(Effect::Record(RecordEffect::Request(RecordRequest { id, timeout, call })));
         id
     }
 
     pub(super) fn read(&mut self, now: ClockReading) {
-        let id = self.send(RecordCall::Read);
+        let id = self.send(now, RecordCall::Read);
         self.reads.on_sent(id, now.boot, self.history.floor());
     }
 
     pub(super) fn create(&mut self, now: ClockReading) {
         let creation = RecordCreation { server: self.observed.server(), duration: self.lease_ttl() };
-        let id = self.send(RecordCall::Create(creation));
+        let id = self.send(now, RecordCall::Create(creation));
         self.writes.on_sent(id, now.boot, WriteKind::Create, NO_RECORD);
     }
 
@@ -44,7 +45,7 @@ impl RecordLock {
             self.writes.await_confirmation(UnconfirmedWrite { sent: now, kind, write: write.clone() });
         }
         let replaces = write.version;
-        let id = self.send(RecordCall::Write(Box::new(write)));
+        let id = self.send(now, RecordCall::Write(Box::new(write)));
         self.writes.on_sent(id, now.boot, kind, replaces);
     }
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Dismissal, Effect, HeartbeatEffect, LockKind, NotLeading, Notice, PING_INTERVAL, PublicState, TermEnd,
+    Dismissal, Effect, HeartbeatEffect, LockKind, NotLeading, Notice, PublicState, TermEnd,
 };
+use bellwether_core::timings::PING_INTERVAL_MAX;
 
 use super::stage::{A, B, C, CALL_DELAY, ETCD, K, LEASE, M, MOMENT, P, ROW, SESSION, STORES, Stage, T};
 
@@ -28,7 +29,7 @@ fn a_lost_or_dead_leader_is_replaced_after_the_failover_time() {
         let term = stage.term();
         fault(&mut stage, A);
         let waited = stage.live_until(P, has_leader).expect("the last ping was before the loss");
-        assert!(waited >= P - PING_INTERVAL && stage.term() > term, "{waited:?}");
+        assert!(waited >= P - PING_INTERVAL_MAX && stage.term() > term, "{waited:?}");
         assert!(stage.replicas[B].has_told(|notice| matches!(notice, Notice::ReleasingForLeader(_))));
         stage.live(CALL_DELAY);
         assert_eq!((stage.leader(), stage.store.deputy()), (Some(B), Some("c")));
@@ -68,7 +69,7 @@ fn a_deputy_that_dies_or_is_cut_off_costs_one_write_and_no_gap() {
     for (store, (fault, reason)) in STORES.into_iter().flat_map(|store| faults.map(|fault| (store, fault))) {
         let mut stage = Stage::with_standbys(store, 1);
         fault(&mut stage, B);
-        stage.live_until(PING_INTERVAL * 3, |stage| stage.store.deputy().is_none()).expect("it is dismissed");
+        stage.live_until(PING_INTERVAL_MAX * 3, |stage| stage.store.deputy().is_none()).expect("it is dismissed");
         stage.live(P * 2);
         assert_eq!((stage.gap, stage.leader(), stage.replicas[A].writes()), (Duration::ZERO, Some(A), 1));
         assert!(stage.replicas[A].has_told(|it| matches!(it, Notice::DeputyDismissed { why, .. } if *why == reason)));
@@ -81,7 +82,7 @@ fn a_leader_that_receives_nothing_keeps_its_deputy_which_releases_the_lock() {
         let mut stage = Stage::with_standbys(store, 2);
         (stage.replicas[A].hears_no_store, stage.replicas[A].hears_no_heartbeat) = (true, true);
         // Four more pings reach the deputy.
-        assert!(stage.live_until(PING_INTERVAL * 4 + P, |stage| stage.leader() == Some(B)).is_some());
+        assert!(stage.live_until(PING_INTERVAL_MAX * 4 + P, |stage| stage.leader() == Some(B)).is_some());
     }
 }
 
@@ -90,7 +91,7 @@ fn survives(store: LockKind, fault: Fault, latency: Duration) -> bool {
     let mut stage = Stage::with_standbys(store, 1);
     stage.replicas[A].latency = latency;
     stage.live_until(P, |stage| stage.replicas[A].pings() == 1).expect("it pings");
-    stage.live(PING_INTERVAL - Duration::from_nanos(1));
+    stage.live(PING_INTERVAL_MAX - Duration::from_nanos(1));
     fault(&mut stage, B);
     stage.live(P);
     stage.gap.is_zero()

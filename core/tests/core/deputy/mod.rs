@@ -1,5 +1,6 @@
 //! The deputy, with several real candidates on each store.
 
+mod bad_days;
 mod choice;
 mod etcd_leases;
 mod events;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Effect, Event, Notice, PING_INTERVAL, PublicState};
+use bellwether_core::election::{Effect, Event, Notice, PublicState};
+use bellwether_core::timings::PING_INTERVAL_MAX;
 
 use super::stage::{A, B, ETCD, K, M, MOMENT, P, STORES, Stage, T};
 
@@ -13,11 +14,11 @@ const WINDOW: Duration = Duration::from_secs(5);
 fn a_promise_counts_from_its_ping_less_the_margin_and_the_stop_time() {
     for store in STORES {
         let mut stage = Stage::with_standbys(store, 1);
-        stage.live_until(PING_INTERVAL, |stage| stage.replicas[A].pings() == 1).expect("it pings");
+        stage.live_until(PING_INTERVAL_MAX, |stage| stage.replicas[A].pings() == 1).expect("it pings");
         stage.replicas[B].is_cut_off = true;
-        stage.live_until(PING_INTERVAL, |stage| stage.replicas[A].pings() == 2).expect("it pings again");
+        stage.live_until(PING_INTERVAL_MAX, |stage| stage.replicas[A].pings() == 2).expect("it pings again");
         let sent = stage.now().boot;
-        stage.live(PING_INTERVAL / 2);
+        stage.live(PING_INTERVAL_MAX / 2);
         stage.replicas[B].is_cut_off = false;
         stage.live(Duration::ZERO);
         assert_eq!(stage.replicas[A].view().lead.unwrap().until.boot(), sent.after(P - P / 5 - P / 6));

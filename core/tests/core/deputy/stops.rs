@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Effect, Event, HeartbeatEffect, HeartbeatEvent, NotLeading, Notice, PING_INTERVAL, Ping, PublicState,
-    StandbyMessage,
+    Effect, Event, HeartbeatEffect, HeartbeatEvent, NotLeading, Notice, Ping, PublicState, StandbyMessage,
 };
+use bellwether_core::timings::PING_INTERVAL_MAX;
 
 use super::stage::{A, B, C, ETCD, K, LEASE, MOMENT, P, ROW, SESSION, STORES, Stage, T};
 
@@ -42,7 +42,7 @@ fn it_stops_when_the_leader_has_dismissed_it() {
         let mut stage = Stage::new(store);
         stage.join_as(B, |it| it.is_behind_pooler = is_behind_pooler);
         stage.event(B, Event::Stop);
-        stage.live_until(PING_INTERVAL, has_stopped).expect("the leader is alive");
+        stage.live_until(PING_INTERVAL_MAX, has_stopped).expect("the leader is alive");
         stage.live(P * 2);
         assert_eq!((stage.store.deputy(), stage.gap), (None, Duration::ZERO));
     }
@@ -226,7 +226,7 @@ fn it_waits_for_the_store_until_the_drain_timeout_and_says_so() {
 fn it_waits_for_a_promise_that_is_longer_than_its_own_timings() {
     for store in STORES {
         let mut stage = Stage::with_standbys(store, 2);
-        stage.live(PING_INTERVAL);
+        stage.live(PING_INTERVAL_MAX);
         let last = stage.replicas[B].effects.iter().rev().find_map(|effect| match effect {
             Effect::Heartbeat(HeartbeatEffect::Send(dial, StandbyMessage::Promise { ping, .. })) => {
                 Some((*dial, *ping))

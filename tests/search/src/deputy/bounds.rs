@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{LockKind, PING_INTERVAL, RecordKind};
+use bellwether_core::election::{LockKind, RecordKind};
 use bellwether_core::protections::Sabotage;
 use bellwether_core::time::{ClockReading, Instant, WallTime};
-use bellwether_core::timings::{FAILOVER_TIME_MIN, StopTime, Timings, TimingsRequest};
+use bellwether_core::timings::{FAILOVER_TIME_MIN, PING_INTERVAL_MAX, StopTime, Timings, TimingsRequest};
 
 use self::Fault::{Cut, Deafness, Delay, Failover, Freeze, Isolation, OlderStandby, Resignation, Restart};
 use self::Sight::{EarlySuccessor, LateWrite, OldRenewal, ResumedTerm, Rewrite, SecondDeputy};
 use crate::deputy::step::Step::{self, Join, Tick};
 
-/// The shortest one needs the fewest ticks. Its margin is a quarter of it.
-pub(crate) const FAILOVER_TIME: Duration = FAILOVER_TIME_MIN;
 /// An answer that is one tick late still counts, on each clock.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(750);
 /// Shorter than each lease, so that a new leader in etcd must move its keys.
@@ -25,6 +23,8 @@ pub struct Bound {
     pub(crate) controls: &'static [Sabotage],
     pub(crate) kind: LockKind,
     pub(crate) lease: Duration,
+    /// `None`: the default deputy. The margin of each one here is a quarter of it.
+    pub(crate) failover_time: Option<Duration>,
     pub(crate) answer_validity: Duration,
     /// On the clock of replica A.
     pub(crate) tick: Duration,
@@ -88,9 +88,9 @@ pub(crate) enum Sight {
 }
 
 impl Bound {
-    /// The longest that the failover time allows is 500 ms.
+    /// The longest that the failover time allows is a quarter of it. The default deputy allows none.
     pub(crate) fn stop_time(&self) -> Duration {
-        self.tick
+        self.failover_time.map_or_default(|_| self.tick)
     }
 
     pub(crate) fn timings(&self) -> Timings {
@@ -101,11 +101,12 @@ impl Bound {
             safety_margin: Some(self.lease / 4),
             answer_validity: Some(self.answer_validity),
             stop_time: StopTime::Given(self.stop_time()),
-            failover_time: Some(FAILOVER_TIME),
+            failover_time: self.failover_time,
             session_ttl: Some(SESSION_TTL),
             ..TimingsRequest::default()
         };
-        Timings::new(request).expect("the timings of a bound are valid")
+        let timings = Timings::new(request).expect("the timings of a bound are valid");
+        self.failover_time.map_or(timings.with_default_deputy(), |_| Ok(timings)).expect("they suit the default")
     }
 
     pub(crate) fn clock(&self, replica: u8, ticks: u8) -> ClockReading {
@@ -135,6 +136,7 @@ const LEASE: Bound = Bound {
     controls: &[],
     kind: LockKind::Record(RecordKind::Lease),
     lease: Duration::from_secs(4),
+    failover_time: Some(Duration::from_secs(2)),
     answer_validity: Duration::from_secs(1),
     tick: Duration::from_millis(500),
     has_slow_clock: true,
@@ -187,6 +189,27 @@ const DEAF: Bound = Bound {
     ..LEASE
 };
 
+/// A promise lasts four ticks, and the lease eight.
+const DEFAULT: Bound = Bound {
+    name: "default",
+    lease: LONG_LEASE,
+    failover_time: None,
+    tick: Duration::from_millis(750),
+    fault_ticks: 4,
+    ..LEASE
+};
+/// A promise lasts three ticks, and the lease twelve.
+const ONE_SECOND: Bound = Bound {
+    name: "one-second",
+    failover_time: Some(FAILOVER_TIME_MIN),
+    answer_validity: Duration::from_millis(500),
+    tick: Duration::from_millis(250),
+    // A needs two more of these ticks until it leads.
+    start: &[Tick, Tick, Join, Tick],
+    reaches: &[EarlySuccessor, OldRenewal, SecondDeputy, ResumedTerm],
+    ..LEASE
+};
+
 /// The bounds for `make test-slow`.
 pub const SMALL: &[Bound] = &[
     Bound {
@@ -200,6 +223,8 @@ pub const SMALL: &[Bound] = &[
     },
     ROW,
     ETCD,
+    Bound { controls: &[Sabotage::NoPromiseMargin], ..DEFAULT },
+    Bound { controls: &[Sabotage::NoPromiseMargin], ..ONE_SECOND },
     DEAF,
     Bound { name: "row-deaf", controls: &[], kind: ROW.kind, ..DEAF },
     Bound { name: "etcd-deaf", controls: &[], kind: ETCD.kind, ..DEAF },
@@ -246,6 +271,10 @@ pub const SMALL: &[Bound] = &[
 
 /// The bounds for `make soak`.
 pub const LARGE: &[Bound] = &[
+    Bound { name: "row-default", kind: ROW.kind, ..DEFAULT },
+    Bound { name: "etcd-default", kind: ETCD.kind, ..DEFAULT },
+    Bound { name: "row-one-second", kind: ROW.kind, ..ONE_SECOND },
+    Bound { name: "etcd-one-second", kind: ETCD.kind, ..ONE_SECOND },
     Bound { name: "lease-three-faults", start: B_IS_DEPUTY, ticks: 5, fault_ticks: 2, ..NAMING },
     Bound { name: "row-two-faults", ticks: 5, faults: 2, fault_ticks: 2, reaches: SOON, ..ROW },
     Bound { name: "etcd-two-faults", ticks: 5, faults: 2, fault_ticks: 1, reaches: SOON, ..ETCD },
@@ -260,7 +289,7 @@ pub const LARGE: &[Bound] = &[
     },
     Bound {
         name: "short-ticks",
-        tick: PING_INTERVAL,
+        tick: PING_INTERVAL_MAX,
         has_slow_clock: false,
         // A needs two more of these ticks until it leads.
         start: &[Tick, Tick, Join, Tick],

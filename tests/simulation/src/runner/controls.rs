@@ -73,7 +73,7 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Etcd, Core(Sabotage::PromiseFromAnswer), Deputies, 0..400),
     trial(Etcd, Core(Sabotage::NoPromiseMargin), Deputies, 0..400),
     trial(Etcd, Core(Sabotage::AnyPromiseCounts), Deputies, 0..400),
-    trial(Etcd, Core(Sabotage::BoundWhenConfirmed), Deputies, 10..400),
+    trial(Etcd, Core(Sabotage::BoundWhenConfirmed), Deputies, 0..400),
     trial(Etcd, Core(Sabotage::LongAnswers), Deputies, 0..400),
     trial(Etcd, Core(Sabotage::FreeWhenSent), Deputies, 0..400),
     trial(Etcd, Core(Sabotage::NoStoreTest), Deputies, 0..400),

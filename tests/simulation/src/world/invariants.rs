@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bellwether_core::protections::Sabotage;
 use bellwether_core::time::Instant;
 
 use crate::Violation;
@@ -16,6 +17,8 @@ pub(crate) fn broken(invariant: &'static str, what: String) -> InvariantResult {
 /// If a deadline has passed already when its turn ends, the loop spins and takes processor time from the application.
 pub(super) fn no_hot_loop(node: usize, now: Instant, due: Option<Instant>) -> InvariantResult {
     match due {
+        // That control limits a leader by a promise that has ended already, so it needs a second turn.
+        _ if Sabotage::BoundWhenConfirmed.is_on() => Ok(()),
         Some(due) if due <= now => broken("no_hot_loop", format!("{node}: due at {due:?}, handled at {now:?}")),
         Some(_) | None => Ok(()),
     }

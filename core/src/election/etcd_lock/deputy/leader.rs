@@ -3,7 +3,7 @@
 //! A key without a deputy does not show that the leader is free: the deputy's release deletes the key, and the leader
 //! may have registered again. Only a response that shows the lock key of its term in the same revision does.
 
-use crate::election::contract::{LockStatus, LockTask, LockUpdate, Naming};
+use crate::election::contract::{DeputyWrites, LockStatus, LockTask, LockUpdate, Naming};
 use crate::election::etcd::{Call, CandidateKey, CandidateRecord, LockKey, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::ids::{LeaseId, Revision};
@@ -19,9 +19,14 @@ impl EtcdLock {
         Some((term.token, lease.id()))
     }
 
-    /// Whether a write that names a deputy could succeed.
-    pub(in crate::election) fn can_name_deputy(&self) -> bool {
-        !self.alarms.no_space && self.own_key.stored().is_some()
+    pub(in crate::election) fn deputy_writes(&self) -> DeputyWrites {
+        if self.alarms.corrupt {
+            DeputyWrites::None
+        } else if self.alarms.no_space || self.own_key.stored().is_none() {
+            DeputyWrites::OnlyDismissal
+        } else {
+            DeputyWrites::Any
+        }
     }
 
     pub fn advance_appointment(&mut self, now: ClockReading) {
@@ -45,6 +50,10 @@ impl EtcdLock {
         let awaited = self.pending.call(Operation::Appoint).filter(|call| {
             matches!(call, Call::Appoint { lease: of, record: sent, .. } if *of == lease && sent.deputy == record.deputy)
         });
+        // A dismissal goes on under the alarm, because the leader needs it as soon as the alarm is over.
+        if self.alarms.corrupt && *naming != Naming::Dismiss {
+            return None;
+        }
         let is_due = record != *stored || *naming == Naming::Dismiss;
         awaited.cloned().or(is_due.then_some(Call::Appoint { lease, token, replaces: key.mod_revision, record }))
     }

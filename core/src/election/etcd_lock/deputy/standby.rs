@@ -2,11 +2,16 @@
 //! each change would then cost etcd a message to every candidate. The deputy's release deletes that key too, so that a
 //! leader that is restarted can register at once.
 
+use std::time::Duration;
+
 use crate::election::contract::{SeenHolder, SeenLeader, StandbyLockTask};
 use crate::election::etcd::{Call, CandidateKey, LockKey, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::ids::{Identity, Revision};
 use crate::time::{ClockReading, Instant};
+
+/// An endpoint of another store can respond at a lower revision again and again. That must not become a loop.
+const REREAD_DELAY: Duration = Duration::from_millis(100);
 
 /// The newest read of the key of one term's leader.
 #[derive(Clone, Debug)]
@@ -74,6 +79,10 @@ impl EtcdLock {
             return test.filter(|at| self.last_round_trip() < Some(*at));
         }
         let Some(read) = self.leader_key() else { return self.is_at_front().then_some(Instant::from_nanos(0)) };
+        // A leader that was restarted has another heartbeat key, and then moves the lock key to a new lease.
+        if self.is_at_front() && self.lock_of_other().is_some_and(|lock| lock.mod_revision > read.at) {
+            return Some(self.deputy.leader_read_answered.after(REREAD_DELAY));
+        }
         let from = match self.link.desired.deputy.task {
             StandbyLockTask::None => None,
             StandbyLockTask::Find { from } => self.is_at_front().then_some(from),
@@ -98,6 +107,18 @@ impl EtcdLock {
             token: *token,
             version,
         })
+    }
+
+    pub fn on_leader_read(
+        &mut self,
+        now: Instant,
+        sent: Instant,
+        at: Revision,
+        leader: &Identity,
+        keys: &[CandidateKey],
+    ) {
+        self.deputy.leader_read_answered = now;
+        self.note_leader_key(sent, at, Some(leader), keys);
     }
 
     /// A read that was sent at `sent` has shown these keys at the revision `at`. It asked for the key of `only`, or for

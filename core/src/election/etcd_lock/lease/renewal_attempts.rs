@@ -1,5 +1,6 @@
 //! The attempts to renew a lease, their keep-alive streams, and when the next attempt is due.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::keep_alives::KeepAliveResponse;
@@ -26,6 +27,8 @@ pub struct Renewals {
     /// when the renewal on the new one has succeeded.
     oldest_stream: StreamId,
     backoff: Backoff,
+    /// The endpoints that have refused the token of a stream since the last successful renewal.
+    refused_token: BTreeSet<EndpointId>,
 }
 
 /// The attempt that must start now.
@@ -93,6 +96,7 @@ impl Renewals {
             hedge_at: None,
             oldest_stream: StreamId(0),
             backoff: Backoff::STORE,
+            refused_token: BTreeSet::new(),
         }
     }
 
@@ -148,12 +152,19 @@ impl Renewals {
         self.take_where(|it| it.sent.boot < useful_from && !(it.stream == stream && it.awaits_keep_alive()));
         (self.stream, self.renew_at, self.hedge_at) = (Some(stream), renew_at, None);
         self.backoff.reset();
+        self.refused_token.clear();
         self.unused_streams(before)
     }
 
-    /// Plans the next attempt after a failure. If another attempt is still in flight, the next one is a hedge for it.
+    /// Plans the next attempt after a failure.
     pub fn back_off(&mut self, now: Instant, random: &mut Random) {
-        self.renew_at = now.after(self.backoff.next_random(random));
+        let wait = self.backoff.next_random(random);
+        self.retry_at(now.after(wait));
+    }
+
+    /// If another attempt is still in flight, the next one is a hedge for it.
+    pub const fn retry_at(&mut self, at: Instant) {
+        self.renew_at = at;
         if self.attempts.len() == 1 {
             self.hedge_at = Some(self.renew_at);
         }
@@ -161,6 +172,11 @@ impl Renewals {
 
     pub const fn postpone(&mut self, renew_at: Instant) {
         self.renew_at = renew_at;
+    }
+
+    /// Returns whether this is the endpoint's first refusal since the last successful renewal.
+    pub fn on_token_refused(&mut self, endpoint: EndpointId) -> bool {
+        self.refused_token.insert(endpoint)
     }
 
     pub fn on_credentials_renewed(&mut self, now: Instant, next_stream: StreamId) {

@@ -161,7 +161,10 @@ impl EtcdLock {
         };
         // A user or program that removes a leader's key wants another leader. So this candidate leaves the line,
         // because an heir that does not claim would delay the others. In jeopardy, the key has most likely expired.
-        if !self.link.is_in_jeopardy() {
+        if self.link.is_in_jeopardy() {
+            // Whatever has cut this leader off may have silenced its watches, and a later read would not reveal that.
+            self.watches.close_all(&mut self.out);
+        } else {
             self.leave_line();
         }
         self.forget_ahead();

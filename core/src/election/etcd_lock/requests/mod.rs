@@ -43,10 +43,11 @@ impl EtcdLock {
         let sender = RequestSender {
             now,
             min_revision: self.damage.highest_revision(),
-            attempt_timeout: self.settings.timings.attempt_timeout(),
+            attempt_timeout: self.link.desired.deputy.timeout_at(now, self.attempt_timeout(), self.response_time),
             hedge_delay: self.settings.timings.hedge_delay(),
             expected_max: self.response_time.expected_max(),
             must_back_off: self.must_back_off(),
+            promise_runs_out: self.link.desired.deputy.is_urgent(now) && !self.reachability.is_unreachable(),
             queued: self.queue_lease(),
             allowed_deletes: self.allowed_deletes(),
             endpoints: &self.endpoints,

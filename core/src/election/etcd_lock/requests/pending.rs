@@ -35,6 +35,14 @@ const URGENT_OPERATIONS: [Operation; 10] = [
     Operation::ReadSuccessor,
 ];
 
+/// While a deputy's promise runs out, the call that the leader waits for goes to the next endpoint this often. A member
+/// that has lost etcd's leader drops a request without an error, so only a request after the election gets a response.
+const REPEAT_INTERVAL: Duration = URGENT_HEDGE_DELAY;
+/// So many repetitions without a response cover the default promise.
+const FAST_REPEATS_MAX: usize = 28;
+/// The interval after them, because more requests would only add to a slow store's load.
+const SLOW_REPEAT_INTERVAL: Duration = Duration::from_secs(1);
+
 /// One request in flight.
 #[derive(Clone, Debug)]
 pub struct SentRequest {
@@ -51,12 +59,12 @@ pub struct SentRequest {
 #[derive(Clone, Debug)]
 struct PendingRequest {
     call: Call,
-    /// The requests in flight, at most two: the first, and the hedge on another endpoint.
+    /// The requests in flight: the first, and its hedge on another endpoint or its repetitions.
     sent: Vec<SentRequest>,
     /// Requests that have timed out, and whose responses still count.
     overdue: Vec<SentRequest>,
     last_endpoint: Option<EndpointId>,
-    /// When to send again: a hedge if one request is in flight, a retry if none is.
+    /// When to send again: a hedge if a request is in flight, a retry if none is.
     resend_at: Option<Instant>,
     backoff: Backoff,
 }
@@ -71,6 +79,8 @@ pub struct RequestSender<'a> {
     pub(super) expected_max: Duration,
     /// etcd does not respond, so no call is sent to a second endpoint at the same time.
     pub(super) must_back_off: bool,
+    /// The leader stops unless it can dismiss its deputy soon.
+    pub(super) promise_runs_out: bool,
     /// See [`Request::queued`].
     pub(super) queued: Option<LeaseId>,
     pub(super) allowed_deletes: AllowedDeletes,
@@ -112,7 +122,8 @@ impl PendingRequests {
             resend_at: None,
             backoff: Backoff::STORE,
         };
-        request.send(sender);
+        let repeats = self.is_repeated(request.call.operation(), sender);
+        request.send(sender, repeats);
         self.0.push(request);
     }
 
@@ -180,10 +191,12 @@ impl PendingRequests {
 
     /// Sends the hedges and retries that are due.
     pub fn send_due(&mut self, sender: &mut RequestSender<'_>) {
-        for request in &mut self.0 {
-            let is_deferred = request.sent.is_empty() && request.resend_at.is_none();
+        for place in 0..self.0.len() {
+            let repeats = self.is_repeated(self.0[place].call.operation(), sender);
+            let request = &mut self.0[place];
+            let is_deferred = (request.sent.is_empty() || repeats) && request.resend_at.is_none();
             if is_deferred || request.resend_at.is_some_and(|at| sender.now.boot >= at) {
-                request.send(sender);
+                request.send(sender, repeats);
             }
         }
     }
@@ -192,6 +205,12 @@ impl PendingRequests {
     pub fn deadline(&self, timeouts: Timeouts) -> Option<Instant> {
         let overdue = self.sent().map(|sent| timeouts.overdue_at(sent.at.boot));
         overdue.chain(self.0.iter().filter_map(|request| request.resend_at)).min()
+    }
+
+    /// Only one call is repeated at a time: the dismissal, or else the read that tests the store before it.
+    fn is_repeated(&self, operation: Operation, sender: &RequestSender<'_>) -> bool {
+        let is_test = operation == Operation::ReadLeader && !self.is_pending(Operation::Appoint);
+        sender.promise_runs_out && (operation == Operation::Appoint || is_test)
     }
 
     fn sent(&self) -> impl Iterator<Item = &SentRequest> {
@@ -204,18 +223,27 @@ impl PendingRequest {
         self.sent.iter().chain(&self.overdue).find(|sent| sent.id == id)
     }
 
-    fn take_failed(&mut self, place: usize, now: Instant, random: &mut Random) -> SentRequest {
-        if self.sent.len() == 1 {
-            self.resend_at = Some(now.after(self.backoff.next_random(random)));
-        }
-        self.sent.swap_remove(place)
+    fn is_urgent(&self) -> bool {
+        URGENT_OPERATIONS.contains(&self.call.operation())
     }
 
-    fn send(&mut self, sender: &mut RequestSender<'_>) {
+    fn take_failed(&mut self, place: usize, now: Instant, random: &mut Random) -> SentRequest {
+        // The other request may hang on a member that is lost, which an urgent call cannot wait for.
+        if self.sent.len() == 1 || self.is_urgent() {
+            let retry_at = now.after(self.backoff.next_random(random));
+            self.resend_at =
+                Some(self.resend_at.filter(|_| self.sent.len() > 1).map_or(retry_at, |at| at.min(retry_at)));
+        }
+        self.sent.remove(place)
+    }
+
+    fn send(&mut self, sender: &mut RequestSender<'_>, repeats: bool) {
         self.resend_at = None;
-        let endpoint = match self.sent.first() {
+        let endpoint = match self.sent.last() {
+            _ if repeats && let Some(last) = self.last_endpoint => sender.endpoints.next_after(last),
             None => sender.endpoints.preferred(),
-            Some(first) => sender.endpoints.other_than(first.endpoint),
+            Some(last) if self.sent.len() == 1 => sender.endpoints.other_than(last.endpoint),
+            Some(_) => None,
         };
         let Some(endpoint) = endpoint.filter(|_| sender.allowed_deletes.allow(&self.call)) else {
             // If a request is in flight, its end decides what comes next. If none is, `send_due` sends the call as soon
@@ -229,9 +257,12 @@ impl PendingRequest {
         }
         self.last_endpoint = Some(endpoint);
         self.sent.push(sender.send(endpoint, self.call.clone()));
-        if self.sent.len() == 1 && !sender.must_back_off {
-            let limit =
-                if URGENT_OPERATIONS.contains(&self.call.operation()) { URGENT_HEDGE_DELAY } else { Duration::MAX };
+        if repeats {
+            // The last response time says nothing here: that response may have waited for etcd's election.
+            let is_fast = self.sent.len() + self.overdue.len() < FAST_REPEATS_MAX;
+            self.resend_at = Some(sender.now.boot.after(if is_fast { REPEAT_INTERVAL } else { SLOW_REPEAT_INTERVAL }));
+        } else if self.sent.len() == 1 && !sender.must_back_off {
+            let limit = if self.is_urgent() { URGENT_HEDGE_DELAY } else { Duration::MAX };
             let hedge_delay = sender.hedge_delay.min(limit).max(sender.expected_max);
             self.resend_at = Some(sender.now.boot.after(hedge_delay));
         }
@@ -242,7 +273,8 @@ impl PendingRequest {
 #[expect(clippy::unchecked_time_subtraction, reason = "a test that subtracts too much should panic")]
 mod tests {
     use super::*;
-    use crate::ids::ClusterId;
+    use crate::election::etcd::{CallErrorKind, CandidateRecord};
+    use crate::ids::{ClusterId, Epoch, Identity};
     use crate::response_time::ResponseTime;
     use crate::time::WallTime;
 
@@ -259,6 +291,7 @@ mod tests {
         random: Random,
         out: Outbox,
         now: u64,
+        promise_runs_out: bool,
     }
 
     impl Fixture {
@@ -275,6 +308,7 @@ mod tests {
                 random,
                 out: Outbox::new(Random::from_seed(2), None),
                 now: 0,
+                promise_runs_out: false,
             }
         }
 
@@ -293,8 +327,9 @@ mod tests {
                 min_revision: Revision(5),
                 attempt_timeout: TIMEOUT,
                 hedge_delay: HEDGE,
-                expected_max: Duration::ZERO,
+                expected_max: if self.promise_runs_out { TIMEOUT } else { Duration::ZERO },
                 must_back_off: false,
+                promise_runs_out: self.promise_runs_out,
                 queued: None,
                 allowed_deletes: AllowedDeletes::All,
                 endpoints: &self.endpoints,
@@ -323,6 +358,10 @@ mod tests {
             };
             self.out.effects().filter_map(request).collect()
         }
+    }
+
+    fn store_test() -> Call {
+        Call::ReadLeader(Identity::new("a"))
     }
 
     fn revoke(lease: i64) -> Call {
@@ -408,6 +447,76 @@ mod tests {
         fixture.pending.note_failure(now, &mut fixture.random, sent[0].0);
         assert_eq!(fixture.send_due(), 0);
         assert!(fixture.pending.finish(sent[1].0).is_some());
+    }
+
+    #[test]
+    fn a_failed_urgent_request_is_repeated_while_the_other_one_hangs() {
+        let mut fixture = Fixture::new(2);
+        fixture.request(revoke(1));
+        fixture.pass(URGENT_HEDGE_DELAY);
+        fixture.send_due();
+        let ((hedge, alive), now) = (fixture.sent()[1], fixture.now());
+        fixture.pending.note_failure(now, &mut fixture.random, hedge);
+        fixture.pass(URGENT_HEDGE_DELAY);
+        assert_eq!((fixture.send_due(), fixture.sent()[2].1), (1, alive));
+    }
+
+    #[test]
+    fn while_a_promise_runs_out_the_awaited_call_goes_to_each_endpoint_in_turn() {
+        for count in [1, 3] {
+            let mut fixture = Fixture { promise_runs_out: true, ..Fixture::new(count) };
+            fixture.request(store_test());
+            for _ in 1..FAST_REPEATS_MAX {
+                fixture.pass(REPEAT_INTERVAL);
+                assert_eq!(fixture.send_due(), 1);
+            }
+            assert!(fixture.sent().array_windows().all(|[one, next]| next.1.0 == (one.1.0 + 1) % count));
+            fixture.pass(REPEAT_INTERVAL);
+            assert_eq!(fixture.send_due(), 0);
+            fixture.pass(SLOW_REPEAT_INTERVAL - REPEAT_INTERVAL);
+            assert_eq!(fixture.send_due(), 1);
+        }
+    }
+
+    #[test]
+    fn of_several_urgent_calls_only_the_dismissal_is_repeated() {
+        let mut fixture = Fixture { promise_runs_out: true, ..Fixture::new(1) };
+        let record = CandidateRecord::new(Epoch(0), fixture.now().wall);
+        let dismissal = Call::Appoint { lease: LeaseId(2), token: Revision(1), replaces: Revision(1), record };
+        for call in [store_test(), revoke(1), dismissal.clone()] {
+            fixture.request(call);
+        }
+        for _ in 1..FAST_REPEATS_MAX {
+            fixture.pass(REPEAT_INTERVAL);
+            assert_eq!(fixture.send_due(), 1);
+        }
+        assert_eq!(fixture.pending.sent().filter(|sent| sent.call == dismissal).count(), FAST_REPEATS_MAX);
+    }
+
+    #[test]
+    fn a_call_in_flight_is_repeated_once_the_promise_runs_out() {
+        let mut fixture = Fixture::new(2);
+        fixture.request(store_test());
+        fixture.pass(HEDGE);
+        assert_eq!([fixture.send_due(), fixture.send_due()], [1, 0]);
+        fixture.promise_runs_out = true;
+        assert_eq!([fixture.send_due(), fixture.send_due()], [1, 0]);
+    }
+
+    #[test]
+    fn a_member_that_hangs_and_one_that_refuses_do_not_take_all_repetitions() {
+        let mut fixture = Fixture { promise_runs_out: true, ..Fixture::new(3) };
+        for failed in [1, 2].map(EndpointId) {
+            fixture.endpoints.note_failure(fixture.now().boot, failed, Operation::Revoke, CallErrorKind::Timeout);
+        }
+        fixture.request(store_test());
+        fixture.pass(REPEAT_INTERVAL);
+        fixture.send_due();
+        let ((refused, _), now) = (fixture.sent()[1], fixture.now());
+        fixture.pending.note_failure(now, &mut fixture.random, refused);
+        fixture.pass(REPEAT_INTERVAL);
+        fixture.send_due();
+        assert_eq!(fixture.sent().iter().map(|(_, endpoint)| endpoint.0).collect::<Vec<_>>(), [0, 1, 2]);
     }
 
     #[test]

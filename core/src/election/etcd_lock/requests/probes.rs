@@ -6,7 +6,7 @@ use super::direct::DirectPurpose;
 use super::pending::SentRequest;
 use super::{failure_notice, timeout_error};
 use crate::election::effect::Effect;
-use crate::election::etcd::{Body, Call, CallError, CallResult, EtcdEffect, Header, Operation};
+use crate::election::etcd::{Alarms, Body, Call, CallError, CallResult, EtcdEffect, Header, Operation};
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::notice::Notice;
 use crate::ids::EndpointId;
@@ -55,6 +55,10 @@ impl EtcdLock {
         {
             self.report(Notice::ServerVersion { endpoint, version });
         }
+        self.note_alarms(endpoint, alarms);
+    }
+
+    pub(super) fn note_alarms(&mut self, endpoint: EndpointId, alarms: Alarms) {
         if alarms != self.alarms {
             self.report(Notice::Alarmed { endpoint, alarms });
         }

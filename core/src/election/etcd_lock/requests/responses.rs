@@ -3,7 +3,7 @@
 use super::direct::DirectPurpose;
 use super::pending::SentRequest;
 use super::{failure_notice, timeout_error};
-use crate::election::etcd::{Body, Call, CallError, CallErrorKind, CallResult, Header, Operation, Response};
+use crate::election::etcd::{Alarms, Body, Call, CallError, CallErrorKind, CallResult, Header, Operation, Response};
 use crate::election::etcd_lock::EtcdLock;
 use crate::election::notice::{ClaimResult, Notice};
 use crate::ids::{EndpointId, LeaseId, OpId, Revision};
@@ -50,6 +50,10 @@ impl EtcdLock {
                 self.request(now, call);
             }
             return;
+        }
+        if self.link.desired.deputy.is_urgent(now) {
+            // The preferred member may have been lost with the deputy, and no request to it has timed out yet.
+            self.endpoints.prefer(sent.endpoint);
         }
         self.reachability.note_round_trip(sent.at.boot);
         self.response_time.note(now.boot.since(sent.at.boot));
@@ -98,7 +102,7 @@ impl EtcdLock {
                 self.on_appointed(now, at, lock, candidate);
             }
             (Call::ReadLeader(leader), Body::Found(keys)) => {
-                self.note_leader_key(sent.at.boot, at, Some(&leader), &keys);
+                self.on_leader_read(now.boot, sent.at.boot, at, &leader, &keys);
             }
             (Call::ReleaseFor { version, .. }, Body::Gone) => self.on_released_for_leader(now, version),
             (Call::DeleteLock { create_revision, lease, .. }, Body::Gone) => {
@@ -136,6 +140,10 @@ impl EtcdLock {
         // An etcd that is out of space is still reachable: reads and renewals work.
         if error.kind != CallErrorKind::NoSpace {
             self.reachability.note_failure(now.boot);
+        }
+        // An error has no header that would show which store it comes from.
+        if error.kind == CallErrorKind::Corrupt && self.endpoints.is_trusted(endpoint) {
+            self.note_alarms(endpoint, Alarms { corrupt: true, ..self.alarms });
         }
         self.endpoints.note_failure(now.boot, endpoint, operation, error.kind);
         if error.kind == CallErrorKind::Timeout {

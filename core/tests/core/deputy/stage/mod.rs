@@ -118,6 +118,7 @@ pub struct Stage {
     /// How long no replica has led since [`Stage::forget`].
     pub gap: Duration,
     kind: LockKind,
+    timings: Timings,
     now: Instant,
     links: Vec<Link>,
     /// The sender, the receiver and the event. Only for a heartbeat do the two differ.
@@ -129,13 +130,23 @@ pub struct Stage {
 }
 
 impl Stage {
-    /// A leads alone.
+    /// A leads alone, with a long lease.
     pub fn new(kind: LockKind) -> Self {
+        let request = TimingsRequest {
+            lease_ttl: Some(T),
+            failover_time: Some(P),
+            stop_time: StopTime::Default,
+            ..TimingsRequest::default()
+        };
+        Self::alone(kind, Timings::new(request).expect("the timings are valid"))
+    }
+
+    fn alone(kind: LockKind, timings: Timings) -> Self {
         // A failing test then shows its store.
         println!("{kind:?}");
         let (store, now, gap) = (Store::new(kind), Instant::from_nanos(1 << 42), Duration::ZERO);
         let (replicas, links, mail, requests) = Default::default();
-        let mut stage = Self { store, replicas, gap, kind, now, links, mail, requests, serial: 0 };
+        let mut stage = Self { store, replicas, gap, kind, timings, now, links, mail, requests, serial: 0 };
         stage.join();
         assert_eq!(stage.leader(), Some(A));
         stage.forget();
@@ -144,11 +155,22 @@ impl Stage {
 
     /// A leads, and B is its deputy.
     pub fn with_standbys(kind: LockKind, standbys: usize) -> Self {
-        let mut stage = Self::new(kind);
-        (0..standbys).for_each(|_| stage.join());
-        assert_eq!((stage.leader(), stage.store.deputy()), (Some(A), Some("b")));
-        stage.forget();
-        stage
+        Self::new(kind).joined_by(standbys)
+    }
+
+    /// The same with the default lease, and with this failover time or else the default deputy.
+    pub fn with_default_lease(kind: LockKind, failover_time: Option<Duration>, standbys: usize) -> Self {
+        let timings = Timings::new(TimingsRequest { failover_time, ..TimingsRequest::default() });
+        let timings = timings.expect("the timings are valid");
+        let timings = failover_time.map_or(timings.with_default_deputy(), |_| Ok(timings));
+        Self::alone(kind, timings.expect("the default suits the defaults")).joined_by(standbys)
+    }
+
+    fn joined_by(mut self, standbys: usize) -> Self {
+        (0..standbys).for_each(|_| self.join());
+        assert_eq!((self.leader(), self.store.deputy()), (Some(A), Some("b")));
+        self.forget();
+        self
     }
 
     /// Another replica starts on a machine of its own, and has time to call the leader.
@@ -163,17 +185,11 @@ impl Stage {
 
     pub fn join_as(&mut self, machine: usize, change: impl FnOnce(&mut Replica)) {
         let name = &"abcdefgh"[self.replicas.len()..=self.replicas.len()];
-        let request = TimingsRequest {
-            lease_ttl: Some(T),
-            failover_time: Some(P),
-            stop_time: StopTime::Default,
-            ..TimingsRequest::default()
-        };
-        let bare =
-            Settings::bare(Identity::new(name), Timings::new(request).expect("the timings are valid"), self.kind, 0);
+        let bare = Settings::bare(Identity::new(name), self.timings, self.kind, 0);
         let machine = MachineId(machine.try_into().expect("it is small"));
         let heartbeat = Some(Peer { address: name.into(), key: HeartbeatKey([0; 16]), machine });
-        let mut replica = self.process(Settings { heartbeat, works: true, saves_state: true, ..bare });
+        let mut replica =
+            self.process(Settings { heartbeat, works: !self.timings.stop_time().is_zero(), saves_state: true, ..bare });
         change(&mut replica);
         self.replicas.push(replica);
         self.take_effects(self.replicas.len() - 1);
@@ -279,6 +295,11 @@ impl Stage {
         if let Store::Etcd(etcd) = &mut self.store {
             etcd.stop_expiring();
         }
+    }
+
+    pub fn set_corrupt(&mut self, is_corrupt: bool) {
+        let Store::Etcd(etcd) = &mut self.store else { panic!("the lock is not in etcd") };
+        etcd.alarms.corrupt = is_corrupt;
     }
 
     pub fn start_store(&mut self) {

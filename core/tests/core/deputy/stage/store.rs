@@ -1,6 +1,6 @@
 //! The store of a stage: it answers at once, or fails at once.
 
-use bellwether_core::election::etcd::{CallErrorKind, EtcdEffect, EtcdEvent, EtcdKeys, WatchTarget};
+use bellwether_core::election::etcd::{Call, CallErrorKind, EtcdEffect, EtcdEvent, EtcdKeys, WatchTarget};
 use bellwether_core::election::{
     Event, LockKind, RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordKind, STANDBYS_MAX, SharedRecord,
 };
@@ -35,6 +35,10 @@ pub struct Connection {
 
 fn unreachable_store() -> RecordError {
     RecordError::new(RecordErrorKind::Unknown, "the store is away")
+}
+
+const fn only_reads(call: &Call) -> bool {
+    matches!(call, Call::Probe | Call::Observe { .. } | Call::Confirm | Call::ReadOwnKeys | Call::ReadLeader(_))
 }
 
 impl Connection {
@@ -149,8 +153,12 @@ impl Store {
         (identity, open): (Identity, Option<&mut Connection>),
         effect: EtcdEffect,
     ) -> Option<EtcdEvent> {
+        let corrupt = error(CallErrorKind::Corrupt);
         let (Self::Etcd(etcd), error) = (self, error(CallErrorKind::Unavailable)) else { unreachable!("{effect:?}") };
         match (effect, open) {
+            (EtcdEffect::Request(request), Some(_)) if etcd.alarms.corrupt && !only_reads(&request.call) => {
+                return Some(EtcdEvent::Responded { id: request.id, result: Err(corrupt) });
+            }
             (EtcdEffect::Request(request), open) => {
                 let call = CandidateCall { identity, queued: request.queued, call: request.call };
                 let result = open.map_or(Err(error), |_| etcd.answer(now.boot.nanos(), request.endpoint, &call));

@@ -9,11 +9,12 @@ mod words;
 use bellwether_core::election::{Effect, Peer};
 use bellwether_core::ids::DeputyId;
 use bellwether_core::time::{ClockReading, Instant};
+use bellwether_core::timings::FAILOVER_TIME_DEFAULT;
 
 use self::network::{Awaited, Body, Message, Network};
 use self::replica::{Replica, Work};
 use crate::deputy::Violation;
-use crate::deputy::bounds::{FAILOVER_TIME, Fault, Order, Sight};
+use crate::deputy::bounds::{Fault, Order, Sight};
 use crate::deputy::hashed::Hashed;
 use crate::deputy::process::{self, Input, Output, Reaction};
 use crate::deputy::search::Search;
@@ -144,7 +145,10 @@ impl State {
         match sight {
             Sight::OldRenewal => {
                 let left = self.store.lease_end().map(|end| end.since(self.now(search, STRANGER).boot));
-                deputy.is_some() && left.is_some_and(|left| left + FAILOVER_TIME < search.bound.lease)
+                deputy.is_some()
+                    && left.is_some_and(|left| {
+                        left + search.bound.failover_time.unwrap_or(FAILOVER_TIME_DEFAULT) < search.bound.lease
+                    })
             }
             Sight::SecondDeputy => deputy.is_some() && deputy != self.first_deputy,
             Sight::ResumedTerm => leads && first.generation > 0,

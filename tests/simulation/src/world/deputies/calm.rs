@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{NotLeading, PING_INTERVAL, PublicState, RecordNote, RecordWrite, SharedRecord};
-use bellwether_core::timings::{PromiseTimings, Timings, TimingsRequest};
+use bellwether_core::election::{NotLeading, PublicState, RecordNote, RecordWrite, SharedRecord};
+use bellwether_core::timings::{PING_INTERVAL_MAX, PromiseTimings, Timings, TimingsRequest};
 
 use super::episodes::{OUTAGES, Step};
 use super::{Requests, rules};
@@ -38,6 +38,8 @@ const SILENCE_NOTICED_WITHIN: Duration = Duration::from_secs(14);
 const ASKED_AFTER: Duration = Duration::from_secs(5);
 /// A candidate that is alone claims within this time, also if three standbys that have stopped are still listed.
 const LEADS_AGAIN_WITHIN: Duration = Duration::from_secs(10);
+/// After a slow response the promises stay long until the next renewal, and the last of them lasts up to 15 s.
+const LONG_PROMISES_END_WITHIN: Duration = Duration::from_secs(30);
 /// A process that ends for this long does not start again in the run.
 const FOR_GOOD: Duration = Duration::from_hours(1);
 
@@ -142,7 +144,7 @@ impl<S: Store> World<S> {
         self.tally.count_check(Check::NamedDeputy);
         self.record_result(rules::a_deputy_is_named(leader, named(self), &self.best_deputies(leader), most));
         // The leader learns that its write has succeeded.
-        self.run_for(PING_INTERVAL, |_| false);
+        self.run_for(PING_INTERVAL_MAX, |_| false);
         // A better standby may just have called, and the dismissal is on its way.
         self.nodes[leader].process.as_ref()?.published.deputy.as_ref()?;
         self.broken.is_none().then_some((leader, timings, named(self)?))
@@ -178,6 +180,7 @@ impl<S: Store> World<S> {
 
     fn count_requests(&mut self, leader: usize, span: Duration) -> InvariantResult {
         self.deputies().members.iter_mut().for_each(|member| member.sent = Requests::default());
+        self.deputies().dropped_ports = 0;
         let was_waiting: Vec<bool> = self.nodes.iter().map(Node::waits_for_name).collect();
         self.tally.excuse_if(was_waiting.contains(&true), Excuse::SharedIdentity);
         self.check_no_gap(leader, span, "nothing");
@@ -206,6 +209,7 @@ impl<S: Store> World<S> {
         // In PostgreSQL a holder leads for the shortest lease that the row has named lately.
         let is_shortened = self.store.shared_record().is_some_and(|record| record.note.lease_change.is_some());
         let renewals = if is_shortened { times(SHORTEST_LEASE / 10) } else { renewals(self.nodes[leader].timings) };
+        let renewals = renewals + self.deputies().dropped_ports;
         // A standby may enter the list, after a conflict too. It does so once more if it has no connection to the leader.
         let entry = if span == BLOCKED_REST { 4 } else { 2 };
         // In PostgreSQL all read each change. One with shorter timings than the leader also reads because it misses one.
@@ -232,6 +236,10 @@ impl<S: Store> World<S> {
     fn play_outage(&mut self) {
         let Some((leader, ..)) = self.wait_for_deputy() else { return };
         let it = self.nodes[leader].timings;
+        // The default deputy keeps the reconnect window, so its leader outlasts no more than one without a deputy.
+        if !it.asks_for_deputy() {
+            return;
+        }
         let needed =
             it.safety_margin() + it.stop_time() + it.keepalive_interval() + it.attempt_timeout() + RETURN_SLACK;
         let is_shortened = self.store.shared_record().is_some_and(|record| record.note.lease_change.is_some());
@@ -271,6 +279,9 @@ impl<S: Store> World<S> {
     }
 
     fn play_silent_leader(&mut self) {
+        if let Some(slowed_at) = self.deputies().slowed_at {
+            self.run_until(self.now.max(slowed_at + nanos(LONG_PROMISES_END_WITHIN)));
+        }
         let Some((leader, promise, deputy)) = self.wait_for_deputy() else { return };
         let heirs: Vec<usize> =
             (0..self.nodes.len()).filter(|it| *it != leader && self.is_ready_to_claim(*it)).collect();

@@ -20,7 +20,9 @@ use bellwether_core::election::{
 };
 use bellwether_core::ids::MachineId;
 use bellwether_core::time::WallTime;
-use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
+use bellwether_core::timings::{
+    ANSWER_VALIDITY_DEFAULT, FAILOVER_TIME_DEFAULT, FAILOVER_TIME_MIN, StopTime, Timings, TimingsRequest,
+};
 
 use super::driver::request_of;
 use super::{SHORTEST_LEASE, Store, World};
@@ -34,8 +36,29 @@ use wire::Wires;
 
 /// The failover times of candidates, in milliseconds. With 2.5 s the margin is the smallest part of it.
 const FAILOVER_TIMES: [u64; 5] = [2_000, 2_500, 3_000, 3_000, 6_000];
+/// In one run of so many, all that want a deputy ask for one second. In as many, they take the default.
+const SPECIAL_TIME_ONE_IN: u64 = 4;
 /// During the faults, one start in this many has other flags than the one before, as in an update.
 const UPDATE_ONE_IN: u64 = 6;
+
+/// The failover times of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Times {
+    Drawn,
+    OneSecond,
+    /// A process to which the default gives way, as one with work, asks for the same time.
+    Default,
+}
+
+impl Times {
+    fn of(seed: u64) -> Self {
+        match SeededRandom::of(seed, "failover times").number(0, SPECIAL_TIME_ONE_IN) {
+            0 => Self::OneSecond,
+            1 => Self::Default,
+            _ => Self::Drawn,
+        }
+    }
+}
 
 /// What the seed decides, and what the rules need to know.
 pub(super) struct Deputies {
@@ -47,6 +70,7 @@ pub(super) struct Deputies {
     without_deputy: usize,
     /// The failover time of all. `None`: each has its own.
     common_time: Option<Duration>,
+    times: Times,
     session_ttl: Option<Duration>,
     members: Vec<Member>,
     wires: Wires,
@@ -54,6 +78,10 @@ pub(super) struct Deputies {
     awaited: Option<AwaitedCue>,
     /// Until then a leader passes over a standby that has missed a ping.
     slow_until: u64,
+    /// When a leader last began to ask for longer promises.
+    slowed_at: Option<u64>,
+    /// How many writes of older versions have dropped the leader's port from the record. The leader states it again.
+    dropped_ports: u64,
     /// The faults are over, and so are their late results.
     is_calm: bool,
 }
@@ -96,6 +124,10 @@ pub(crate) fn with_lease_for_deputies(scenario: &Scenario, request: TimingsReque
         TimingsRequest { lease_ttl, keepalive_interval, attempt_timeout, safety_margin: None, ..request }
     };
     match SeededRandom::of(scenario.seed, "lease with deputies").below(4) {
+        _ if Times::of(scenario.seed) == Times::Default => {
+            let answer_validity = request.answer_validity.map(|validity| validity.min(ANSWER_VALIDITY_DEFAULT));
+            TimingsRequest { answer_validity, ..long([15, 5, 2]) }
+        }
         0 => long([30, 5, 2]),
         1 => long([45, 10, 3]),
         _ => TimingsRequest { lease_ttl: request.lease_ttl.map(|ttl| ttl.max(SHORTEST_LEASE)), ..request },
@@ -105,7 +137,11 @@ pub(crate) fn with_lease_for_deputies(scenario: &Scenario, request: TimingsReque
 impl Deputies {
     fn draw_failover_time(&mut self) -> Option<Duration> {
         let own = self.random.millis(&FAILOVER_TIMES);
-        (self.random.below(4) >= self.without_deputy).then_some(self.common_time.unwrap_or(own))
+        (self.random.below(4) >= self.without_deputy).then_some(match self.times {
+            Times::Drawn => self.common_time.unwrap_or(own),
+            Times::OneSecond => FAILOVER_TIME_MIN,
+            Times::Default => FAILOVER_TIME_DEFAULT,
+        })
     }
 
     /// The timings of a process that starts. Its failover time fits into its lease, and its stop time into that.
@@ -113,13 +149,19 @@ impl Deputies {
         if may_change && self.random.once_in(UPDATE_ONE_IN) {
             self.members[node].failover_time = self.draw_failover_time();
         }
+        if self.times == Times::Default
+            && self.members[node].failover_time.is_some()
+            && let Ok(timings) = base.with_default_deputy()
+        {
+            return timings;
+        }
         let most = base.lease_ttl().saturating_sub(Duration::from_millis(500));
         let failover_time = self.members[node].failover_time.map(|time| time.min(most));
         let session_ttl = failover_time.and(self.session_ttl);
         let request = TimingsRequest { failover_time, session_ttl, ..request_of(base) };
         let with = |stop_time| Timings::new(TimingsRequest { stop_time, ..request });
         let longest =
-            failover_time.map_or(Duration::ZERO, |time| (time * 4 / 5).saturating_sub(Duration::from_secs(1)));
+            failover_time.map_or_default(|time| (time * 4 / 5).saturating_sub(Duration::from_secs(1)).max(time / 4));
         with(StopTime::Given(base.stop_time()))
             .or_else(|_| with(StopTime::Given(longest)))
             .or_else(|_| with(StopTime::Default))
@@ -173,6 +215,7 @@ impl<S: Store> World<S> {
             lock: scenario.lock,
             others,
             without_deputy,
+            times: Times::of(scenario.seed),
             common_time: random.coin().then_some(common_time),
             session_ttl: random.pick(&[None, None, Some(3), Some(8), Some(20)]).map(Duration::from_secs),
             members: Vec::new(),
@@ -180,6 +223,8 @@ impl<S: Store> World<S> {
             episodes: Vec::new(),
             awaited: None,
             slow_until: 0,
+            slowed_at: None,
+            dropped_ports: 0,
             is_calm: false,
             random,
         };
@@ -200,7 +245,11 @@ impl<S: Store> World<S> {
         }
         let each: Vec<_> = deputies.members.iter().map(|it| (it.failover_time, it.machine.0 % 1000)).collect();
         let lease = self.nodes[0].timings.lease_ttl();
-        self.note(format!("failover times and machines {each:?}, T {lease:?}, sessions {:?}", deputies.session_ttl));
+        let times = deputies.times;
+        self.note(format!(
+            "failover times ({times:?}) and machines {each:?}, T {lease:?}, sessions {:?}",
+            deputies.session_ttl
+        ));
         self.deputies = Some(deputies);
         if scenario.profile == FaultProfile::Deputies {
             self.plan_episodes(scenario);
@@ -270,6 +319,7 @@ impl<S: Store> World<S> {
                 member.sent.writes += 1;
                 let Some(term) = &mut write.note.term else { return };
                 if member.is_older && member.failover_time.is_none() {
+                    deputies.dropped_ports += u64::from(term.peer.is_some());
                     (term.peer, term.deputy) = (None, None);
                 }
                 let is_own = term.holder.identity() == *me;
@@ -287,13 +337,21 @@ impl<S: Store> World<S> {
 
     pub(super) fn note_notice_for_deputies(&mut self, node: usize, notice: &Notice) {
         let Some(deputies) = &mut self.deputies else { return };
+        let is_default = !self.nodes[node].timings.asks_for_deputy();
         let (count, what) = match notice {
+            Notice::DeputyNamed { deputy, .. } if is_default => {
+                ("default deputies named", format!("has named {deputy}"))
+            }
             Notice::Transition { from: PublicState::Leading, .. } => return deputies.members[node].gaps += 1,
             Notice::DeputyNamed { deputy, .. } => ("deputies named", format!("has named {deputy}")),
             Notice::DeputyDismissed { deputy, why } => ("deputies dismissed", format!("dismisses {deputy}: {why:?}")),
             Notice::StandbySlow { standby, penalty } => {
                 deputies.slow_until = deputies.slow_until.max(self.now + nanos(*penalty));
                 ("standbys passed over", format!("passes over {standby} for {penalty:?}"))
+            }
+            Notice::FailoverSlowed(time) => {
+                deputies.slowed_at = Some(self.now);
+                ("promises lengthened", format!("asks for promises of {time:?}"))
             }
             Notice::ReleasingForLeader(leader) => ("releases by deputies", format!("releases for {leader}")),
             _ => return,

@@ -149,6 +149,19 @@ impl EndpointPool {
         self.best_endpoint_from(id.0 + 1, self.list.len() - 1)
     }
 
+    /// The next endpoint of this store in the list, or `id` again. Past failures do not count: all members fail while
+    /// etcd elects a leader, except the one that hangs.
+    pub fn next_after(&self, id: EndpointId) -> Option<EndpointId> {
+        let is_usable = |next: &EndpointId| {
+            let it = &self.list[next.0];
+            // An unchecked endpoint may lead to another store, so it gets only what a hedge would give it.
+            let is_chosen = self.is_trusted(*next) || self.other_than(id) == Some(*next);
+            is_chosen && it.rank().is_some() && matches!(it.store, EndpointStore::Own | EndpointStore::Unchecked)
+        };
+        let mut others = (1..=self.list.len()).map(|step| EndpointId((id.0 + step) % self.list.len()));
+        others.find(is_usable).or_else(|| self.preferred())
+    }
+
     /// The best of `count` endpoints from index `first` on. After the end of the list, it continues at the start.
     fn best_endpoint_from(&self, first: usize, count: usize) -> Option<EndpointId> {
         let places = (first..first + count).map(|place| place % self.list.len());
