@@ -8,6 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use tracing::warn;
 
+use crate::ids::shortened;
 use crate::input::printable;
 
 /// A person who has seen this many knows what to look for.
@@ -16,12 +17,13 @@ const NAMED_MAX: usize = 100;
 /// Warns of a record that is skipped, once in this process. `record` says what and where it is.
 pub(crate) fn skip(record: &str) {
     static NAMED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let record = shortened(record);
     let mut named = NAMED.lock().unwrap_or_else(PoisonError::into_inner);
-    if named.len() < NAMED_MAX && named.insert(record.to_owned()) {
+    if named.len() < NAMED_MAX && named.insert(record.to_string()) {
         warn!(
             "{} is skipped, because no lock, shard or session of this election has that name; find out who wrote it, and \
              remove it if it is a copy",
-            printable(record)
+            printable(&record)
         );
     }
 }

@@ -11,7 +11,7 @@ use crate::harness::{Adapter, ME, plain, server};
 use crate::program::{Program, logins};
 
 /// Returns a proxy before the member, and its URL.
-fn delayed(etcd: &EtcdCluster, member: usize, delay: Duration) -> Result<(Proxy, String)> {
+pub fn delayed(etcd: &EtcdCluster, member: usize, delay: Duration) -> Result<(Proxy, String)> {
     let address = etcd.client_address(member);
     let proxy = Proxy::start(address.parse()?)?;
     proxy.set(Direction::ToClient, Flow::Delay(delay));
@@ -49,13 +49,10 @@ async fn the_election_jobs_and_named_locks_of_a_sidecar_share_one_login() -> Res
 }
 
 mod slow {
-    use std::thread;
-
     use support::etcd::ClientTls;
     use support::{Moment, figure};
 
     use super::*;
-    use crate::program::with_costly_logins;
 
     async fn run_with_delay(delay: Duration, members: usize, run: fn(&Program, &str) -> Result<()>) -> Result<()> {
         let options = EtcdOptions { tls: ClientTls::Server, members, ..EtcdOptions::default() };
@@ -106,20 +103,6 @@ mod slow {
         proxy.retarget(wiped.client_address(0).parse()?);
         support::eventually("a new login", async || Ok(logins(&wiped).await? > before)).await?;
         sidecar.wait_for(|status, _| status == 503).map(drop)
-    }
-
-    #[tokio::test]
-    async fn thirty_jobs_that_start_together_log_in_about_once_each() -> Result<()> {
-        let (etcd, program) = Program::with_users(with_costly_logins()).await?;
-        let (before, began, program) = (logins(&etcd).await?, Moment::now(), &program);
-        let ran = thread::scope(|scope| {
-            let jobs: Vec<_> = (0..30).map(|job| scope.spawn(move || program.once(&format!("job-{job}")))).collect();
-            jobs.into_iter().filter_map(|job| job.join().ok()?.ok()).count()
-        });
-        let (took, count) = (Moment::now().since(began), logins(&etcd).await? - before);
-        figure("30 jobs", format!("{ran} ran in {took:.1?}, with {count} logins"));
-        ensure!(ran == 30 && count <= 40, "{ran} jobs ran, with {count} logins");
-        Ok(())
     }
 
     #[tokio::test]

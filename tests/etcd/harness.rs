@@ -235,7 +235,11 @@ pub async fn metric(server: &EtcdCluster, name: &str, method: &str) -> Result<u6
 
 /// The first member's page of metrics.
 pub async fn metrics(server: &EtcdCluster) -> Result<String> {
-    let mut connection = TcpStream::connect(server.client_address(0)).await?;
+    metrics_of(server, 0).await
+}
+
+pub async fn metrics_of(server: &EtcdCluster, member: usize) -> Result<String> {
+    let mut connection = TcpStream::connect(server.client_address(member)).await?;
     connection.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
     let mut text = String::new();
     connection.read_to_string(&mut text).await?;

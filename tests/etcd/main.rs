@@ -8,6 +8,8 @@ mod delays;
 mod failures;
 mod harness;
 mod keep_alive;
+mod logins;
+mod many_clients;
 mod one_name;
 mod program;
 mod proxies;

@@ -6,9 +6,9 @@ use std::{env, fs};
 
 use anyhow::{Result, ensure};
 use support::etcd::{ClientTls, EtcdCluster, EtcdOptions};
-use support::{Process, SidecarOptions};
+use support::{Process, SidecarOptions, Wait};
 
-use crate::harness::metric;
+use crate::harness::{metrics_of, sum};
 
 /// The flags with which the program reaches one etcd.
 pub struct Program {
@@ -48,13 +48,13 @@ impl Program {
     }
 
     pub fn start(&self, subcommand: &str, arguments: &[&str]) -> Result<Process> {
-        Process::spawn(self.command(subcommand, arguments))
+        Process::spawn(self.command(subcommand, &[&["--election", "test"], arguments].concat()))
     }
 
     fn command(&self, subcommand: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new(binary());
         command.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
-        command.args([subcommand, "--election", "test", "--etcd-endpoints", &self.endpoints.join(",")]);
+        command.args([subcommand, "--etcd-endpoints", &self.endpoints.join(",")]);
         command.args(&self.credentials).args(arguments).stdin(Stdio::null());
         command
     }
@@ -70,14 +70,20 @@ impl Program {
     }
 
     pub fn status(&self) -> Result<()> {
-        let said = support::tools::run_command(self.command("status", &[]), "")?;
+        self.status_with(&["--election", "test"]).map(drop)
+    }
+
+    pub fn status_with(&self, arguments: &[&str]) -> Result<String> {
+        let said = support::tools::run_command(self.command("status", arguments), "")?;
         ensure!(!said.contains("cannot be read"), "{said}");
-        Ok(())
+        Ok(said)
     }
 
     /// The command has an exit code of its own, because a job that is skipped exits with 0.
     fn run_command(&self, subcommand: &str, arguments: &[&str]) -> Result<()> {
-        let status = self.start(subcommand, &[arguments, &["--", "sh", "-c", "exit 42"]].concat())?.wait_exit()?;
+        let mut process = self.start(subcommand, &[arguments, &["--", "sh", "-c", "exit 42"]].concat())?;
+        // Dozens of these wait at once, and frequent checks would take etcd's core.
+        let status = Wait::SELDOM.some("the command's end", || process.exited())?;
         ensure!(status.code() == Some(42), "{subcommand} has not run its command: {status}");
         Ok(())
     }
@@ -88,7 +94,11 @@ pub fn with_costly_logins() -> EtcdOptions {
     EtcdOptions { arguments: vec!["--bcrypt-cost=10".into()], ..EtcdOptions::default() }
 }
 
-/// How many logins the first member has received since its start.
+/// How many logins the members have received since their start.
 pub async fn logins(etcd: &EtcdCluster) -> Result<u64> {
-    metric(etcd, "grpc_server_started_total", "Authenticate").await
+    let mut count = 0;
+    for member in 0..etcd.endpoints().len() {
+        count += sum(&metrics_of(etcd, member).await?, "grpc_server_started_total", "Authenticate")?;
+    }
+    Ok(count)
 }

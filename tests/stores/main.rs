@@ -12,6 +12,7 @@ mod migration;
 mod model;
 mod name_servers;
 mod old_etcd;
+mod oversized;
 mod records;
 mod set_up;
 mod silence;

@@ -81,7 +81,10 @@ impl Client {
 
     async fn names(&self) -> Result<Vec<String>> {
         let mut names: Vec<_> = patiently(|| self.0.list()).await?.iter().map(|(name, _)| name.to_string()).collect();
+        let mut only_names: Vec<_> = patiently(|| self.0.names()).await?.iter().map(JobName::to_string).collect();
         names.sort();
+        only_names.sort();
+        assert_eq!(names, only_names);
         Ok(names)
     }
 }

@@ -20,12 +20,12 @@ pub use self::claims::{Answers, Claims, ClaimsUser, Releases, alone};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
 pub use self::error::StoreError;
 pub use self::holder::{LockHolder, RenewalSign};
-pub use self::records::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, WritePurpose};
+pub use self::records::{ConditionalWrite, NAMES_LISTED_MAX, NamedRecord, RECORDS_LISTED_MAX, Records, WritePurpose};
 pub use self::survey::{
     ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope, Surveyor,
 };
 use crate::election::etcd::TermEndQuery;
-use crate::election::{Effect, Event};
+use crate::election::{Effect, Event, View};
 use crate::ids::{Identity, Nonce};
 use crate::kubernetes::{ApiFault, ApiOperation};
 use crate::timings::Timings;
@@ -65,6 +65,9 @@ pub type StoreCall<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 pub trait LockAdapter: Send {
     /// Carries out an effect that is for the store. Returns every other effect.
     fn carry_out(&mut self, effect: Effect) -> Option<Effect>;
+
+    /// Learns of the candidate's new state. Only etcd needs it, to let the leaders log in first.
+    fn on_view(&mut self, _view: &View) {}
 
     /// Starts an inquiry, which ends with [`Event::Finding`]. Only a lock in etcd makes any.
     fn query_term_end(&mut self, _query: TermEndQuery) {}

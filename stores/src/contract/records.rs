@@ -9,6 +9,8 @@ use crate::records::{Lookup, Stored, Unchanged, Version};
 
 /// A list has no more records than an election may have.
 pub const RECORDS_LISTED_MAX: usize = JOBS_MAX;
+/// A store applies this limit before the names that no job can have are left out. Those must not hide a full election.
+pub const NAMES_LISTED_MAX: usize = 2 * JOBS_MAX;
 
 /// The records of one election. Their names follow the rules of jobs, and their content is a JSON object. A store may
 /// change the order of its fields, and add fields of its own.
@@ -18,6 +20,9 @@ pub trait Records: Debug + Send + Sync {
 
     /// All records, at most [`RECORDS_LISTED_MAX`], in any order.
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>>;
+
+    /// The names of all records, at most [`NAMES_LISTED_MAX`], in any order and never from a cache.
+    fn names(&self) -> StoreCall<'_, Vec<JobName>>;
 
     /// Writes the record, and returns its new version. `None`: the condition did not hold, and nothing has changed.
     fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>>;

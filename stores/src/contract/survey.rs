@@ -8,7 +8,7 @@ use crate::election::etcd::{CandidateKey, LockKey};
 use crate::election::{CandidateView, SharedRecord};
 use crate::ids::{Revision, Server};
 
-/// Nobody reads a longer list, and in etcd each election costs three calls.
+/// Nobody reads a longer list, and in etcd each election costs two or three calls.
 pub const ELECTIONS_LISTED_MAX: usize = 1000;
 
 /// Keeps its connection from one read to the next. After a failure it connects again.

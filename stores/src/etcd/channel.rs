@@ -14,24 +14,20 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use super::connect::Dialler;
 use super::connection::{CONNECT_LIMIT, Connection};
-use super::error::{connection_replaced, is_no_leader, is_refusal};
+use super::error::{connection_replaced, is_refusal};
 use super::task_report::ConnectionListener;
 use crate::clock;
 use crate::election::etcd::CallError;
 use crate::time::Instant;
 
 /// How many members without a leader are left in each `REDIAL_PERIOD`. A working etcd of seven has at most three.
-const REDIALS_MAX: usize = 3;
+pub(super) const REDIALS_MAX: usize = 3;
 /// An etcd that has no leader at all thus gets one new connection a second.
 const REDIAL_PERIOD: Duration = Duration::from_secs(3);
 
 /// A silent connection gets a health check in the last tenth of the attempt timeout. If only one request is slow, as a
 /// login can be, the check succeeds and no spare connection is made.
 const HEAD_START_DIVISOR: u32 = 10;
-
-/// A login is lost with its connection. While etcd checks many passwords, its response times differ by this factor.
-/// A healthy etcd responds in milliseconds, so a dead connection to it is still left soon.
-const LOGIN_LEAD_FACTOR: u32 = 30;
 
 /// A caller near its deadline can have any attempt timeout, which must not cause a flood of connections.
 const SILENCE_MIN: Duration = Duration::from_millis(50);
@@ -146,7 +142,7 @@ impl Channel {
                 _ = &mut check => {}
                 // These may be the headers of the check, whose trailers show whether the member has a leader.
                 () = response => drop(timeout(overdue_after / HEAD_START_DIVISOR, check).await),
-                spare = better_spare(&dialler, &silent, overdue_after) => {
+                spare = better_spare(&dialler, overdue_after) => {
                     if let Some((channel, spare)) = channel.upgrade().zip(spare) {
                         channel.replace(&silent, spare).await;
                     }
@@ -185,31 +181,11 @@ impl State {
     }
 }
 
-/// Repeats a read if the next connection may reach a better member. It is for commands that report the first failure.
-pub(super) async fn with_redials<T, Read>(read: impl Fn() -> Read) -> Result<T, CallError>
-where
-    Read: Future<Output = Result<T, CallError>>,
-{
-    for _ in 0..REDIALS_MAX {
-        match read().await {
-            Err(error) if is_no_leader(&error) || error == connection_replaced() => {}
-            result => return result,
-        }
-    }
-    read().await
-}
-
-/// Returns a healthy connection once it is clearly ahead of `silent`. A server that is busy, or was paused, serves its
+/// Returns a healthy connection once it is clearly ahead of the silent one. A server that is busy, or was paused, serves its
 /// connections in any order.
-async fn better_spare(dialler: &Arc<Dialler>, silent: &Connection, period: Duration) -> Option<Arc<Connection>> {
+async fn better_spare(dialler: &Arc<Dialler>, period: Duration) -> Option<Arc<Connection>> {
     let spare = timeout(CONNECT_LIMIT, healthy_spare(dialler, period)).await.ok()?;
-    let expected = spare.response_time().expected_max();
-    let lead = if silent.is_logging_in() {
-        (expected.max(silent.response_time().expected_max()) * LOGIN_LEAD_FACTOR).min(CONNECT_LIMIT)
-    } else {
-        expected.min(period)
-    };
-    sleep(lead).await;
+    sleep(spare.response_time().expected_max().min(period)).await;
     Some(spare)
 }
 

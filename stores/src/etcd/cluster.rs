@@ -1,4 +1,4 @@
-//! What the election, the job records, the named locks and the surveys of one process share: settings, logins and the
+//! What the election, the job records, the named locks and the surveys of one process share: settings, the login and the
 //! members' versions.
 
 use std::fmt;
@@ -14,7 +14,7 @@ use super::connect::Dialler;
 use super::credentials::Credentials;
 use super::endpoint::Endpoint;
 use super::error::EtcdError;
-use super::login::{LOGIN_LIMIT, Login};
+use super::login::{EndpointLogin, LOGIN_LIMIT, Login};
 use super::members::MemberReports;
 use super::task_report::{ConnectionListener, TaskReport};
 use crate::ids::EndpointId;
@@ -22,33 +22,30 @@ use crate::ids::EndpointId;
 #[derive(Clone)]
 pub(super) struct Cluster {
     pub(super) config: EtcdConfig,
-    /// One for each endpoint, or none without a user.
-    logins: Vec<Arc<Login>>,
+    /// `None` without a user.
+    pub(super) login: Option<Arc<Login>>,
     members: Arc<MemberReports>,
-    surveyed: Arc<AtomicUsize>,
+    last_read: Arc<AtomicUsize>,
 }
 
 impl Cluster {
     pub(super) fn new(config: EtcdConfig) -> Self {
-        let logins =
-            config.endpoints.iter().filter_map(|_| config.auth.clone()).map(Login::new).map(Arc::new).collect();
-        Self { config, logins, members: Arc::default(), surveyed: Arc::default() }
+        Self { login: config.auth.clone().map(Login::new), config, members: Arc::default(), last_read: Arc::default() }
     }
 
-    /// The place of the endpoint that has served the last survey. A new pool begins there, so it needs no further login,
-    /// and does not wait for a member that the survey has left.
-    pub(super) fn surveyed(&self) -> usize {
-        self.surveyed.load(Ordering::Relaxed)
+    /// The place of the endpoint that has served the last read. A new pool begins there, so it does not wait for a member
+    /// that another pool has left.
+    pub(super) fn last_read(&self) -> usize {
+        self.last_read.load(Ordering::Relaxed)
     }
 
-    pub(super) fn note_surveyed(&self, endpoint: &Endpoint) {
-        let place = self.config.endpoints.iter().position(|url| url == endpoint.url());
-        self.surveyed.store(place.expect("the endpoint is of this cluster"), Ordering::Relaxed);
+    pub(super) fn note_read(&self, place: usize) {
+        self.last_read.store(place, Ordering::Relaxed);
     }
 
     /// Reads the files, and creates the endpoints in their configured order. They have connections of their own.
     pub(super) fn endpoints(&self) -> Result<Vec<Arc<Endpoint>>, EtcdError> {
-        self.create(&Credentials::read(&self.config)?, LOGIN_LIMIT, None)
+        self.create(&Credentials::read(&self.config)?, LOGIN_LIMIT, Duration::ZERO, None)
     }
 
     /// These report their connections. Silence closes none of them before the lease has ended, because the end of its
@@ -59,13 +56,14 @@ impl Cluster {
         lease_ttl: Duration,
         reports: &mpsc::Sender<TaskReport>,
     ) -> Result<Vec<Arc<Endpoint>>, EtcdError> {
-        self.create(credentials, LOGIN_LIMIT.max(lease_ttl), Some(reports))
+        self.create(credentials, LOGIN_LIMIT.max(lease_ttl), lease_ttl, Some(reports))
     }
 
     fn create(
         &self,
         credentials: &Credentials,
         silence_limit: Duration,
+        standby_wait_max: Duration,
         reports: Option<&mpsc::Sender<TaskReport>>,
     ) -> Result<Vec<Arc<Endpoint>>, EtcdError> {
         let (tls, urls) = (credentials.tls()?, self.config.endpoints.iter().enumerate());
@@ -75,7 +73,8 @@ impl Cluster {
             channels.push(Channel::new(Dialler::new(url, &self.config, tls.clone(), silence_limit)?, listener));
         }
         let endpoint = |(place, url): (usize, &String)| {
-            Arc::new(Endpoint::new(url, &channels[place], &channels, self.logins.get(place).cloned(), &self.members))
+            let login = self.login.as_ref().map(|login| EndpointLogin::new(login, standby_wait_max));
+            Arc::new(Endpoint::new(url, &channels[place], &channels, login, &self.members))
         };
         Ok(urls.map(endpoint).collect())
     }

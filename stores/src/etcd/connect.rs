@@ -152,6 +152,10 @@ impl Dialler {
         self.tls.is_some()
     }
 
+    pub(super) fn has_client_certificate(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.client.is_some())
+    }
+
     /// A name can stand for several members, and there is a reason why the last one is being left.
     pub(super) async fn connect_to_next_address(&self) -> Result<resolver::Stream, CallError> {
         let last_peer = || self.last_peer.lock().unwrap_or_else(PoisonError::into_inner);

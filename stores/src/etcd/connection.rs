@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bellwether_core::response_time::ResponseTime;
@@ -20,7 +20,7 @@ use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt as _, service_fn};
 
 use super::connect::{ConnectionDiagnostics, Dialler, Protocol};
-use super::error::{TransportFailure, from_client_error, from_transport_error, is_no_leader};
+use super::error::{TransportFailure, from_client_error, from_transport_error, is_no_leader, is_outdated_token};
 use super::observed_stream::ObservedStream;
 use super::task_report::ConnectionListener;
 use crate::clock;
@@ -40,11 +40,19 @@ pub(super) const PING_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) type Service = BoxCloneSyncService<Request<Body>, Response<Body>, TransportFailure>;
 
 /// How a working member responds to a read.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
     Granted,
     Denied,
     Unauthenticated,
+    /// The token is a JWT from before the last change of a user or a role.
+    Outdated,
+}
+
+impl Access {
+    pub(super) fn after_refusal(error: &CallError) -> Self {
+        if is_outdated_token(error) { Self::Outdated } else { Self::Unauthenticated }
+    }
 }
 
 /// It connects in the background, and closes when it is dropped.
@@ -54,7 +62,6 @@ pub(super) struct Connection {
     /// Why nobody should wait for this connection any longer.
     abandoned: watch::Sender<Option<CallError>>,
     has_no_leader: AtomicBool,
-    is_logging_in: AtomicBool,
     /// Whether a probe has shown that the server can hold locks.
     can_hold_locks: AtomicBool,
     _task: JoinSet<()>,
@@ -71,6 +78,7 @@ struct State {
     last_read: watch::Sender<Option<Instant>>,
     /// Its receivers are notified of every response.
     response_time: watch::Sender<ResponseTime>,
+    fastest_response: Mutex<Option<Duration>>,
     peer: OnceLock<SocketAddr>,
     diagnostics: ConnectionDiagnostics,
 }
@@ -93,13 +101,22 @@ impl Connection {
             abandoned: watch::Sender::default(),
             has_no_leader: AtomicBool::new(false),
             can_hold_locks: AtomicBool::new(false),
-            is_logging_in: AtomicBool::new(false),
             _task: task,
         })
     }
 
     pub(super) async fn connected(&self) -> Result<SendRequest<Body>, CallError> {
         wait_for_some(&self.state.sender).await
+    }
+
+    /// Waits until the server has sent something, or the connection has closed. The kernel also accepts connections for
+    /// a server that hangs.
+    pub(super) async fn greeted(&self) -> Result<(), CallError> {
+        self.connected().await?;
+        tokio::select! {
+            _ = wait_for_some(&self.state.last_read) => Ok(()),
+            () = self.closed() => Ok(()),
+        }
     }
 
     /// Returns when the headers of the response have arrived. etcd sends them with its first message.
@@ -121,7 +138,10 @@ impl Connection {
         let sent = clock::now().boot;
         let response = sender.send_request(request).await.map_err(|error| from_transport_error(&error))?;
         self.state.diagnostics.note_response();
-        self.state.response_time.send_modify(|time| time.note(clock::now().boot.since(sent)));
+        let took = clock::now().boot.since(sent);
+        self.state.response_time.send_modify(|time| time.note(took));
+        let mut fastest = self.state.fastest_response.lock().unwrap_or_else(PoisonError::into_inner);
+        *fastest = Some(fastest.map_or(took, |fastest| fastest.min(took)));
         Ok(response.map(Body::new))
     }
 
@@ -138,7 +158,15 @@ impl Connection {
     /// Whether the member serves a linearizable read. This needs no login, because etcd asks the other members before
     /// it refuses the read.
     pub(super) async fn is_healthy(self: &Arc<Self>) -> bool {
-        self.read_with(None, GetOptions::new()).await.is_ok()
+        self.read_with(None, GetOptions::new()).await.map_err(|error| self.on_failure(error)).is_ok()
+    }
+
+    /// How much longer than at best the member now takes for a read that it serves by itself.
+    pub(super) async fn queueing_delay(self: &Arc<Self>) -> Result<Duration, CallError> {
+        let sent = clock::now().boot;
+        self.read_with(None, GetOptions::new().with_serializable()).await?;
+        let fastest = *self.state.fastest_response.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(clock::now().boot.since(sent).saturating_sub(fastest.unwrap_or_default()))
     }
 
     /// Reads a key whose value does not matter.
@@ -148,10 +176,10 @@ impl Connection {
         options: GetOptions,
     ) -> Result<Access, CallError> {
         let read = self.client(token).await?.get("health", Some(options.with_count_only())).await;
-        match read.map_err(|error| self.on_failure(from_client_error(&error))) {
+        match read.map_err(|error| from_client_error(&error)) {
             Ok(_) => Ok(Access::Granted),
             Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(Access::Denied),
-            Err(error) if error.kind == CallErrorKind::Unauthenticated => Ok(Access::Unauthenticated),
+            Err(error) if error.kind == CallErrorKind::Unauthenticated => Ok(Access::after_refusal(&error)),
             Err(error) => Err(error),
         }
     }
@@ -219,14 +247,6 @@ impl Connection {
 
     pub(super) fn has_no_leader(&self) -> bool {
         self.has_no_leader.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn set_logging_in(&self, is_logging_in: bool) {
-        self.is_logging_in.store(is_logging_in, Ordering::Relaxed);
-    }
-
-    pub(super) fn is_logging_in(&self) -> bool {
-        self.is_logging_in.load(Ordering::Relaxed)
     }
 
     pub(super) fn note_can_hold_locks(&self) {

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bellwether_core::response_time::{ResponseTime, response_limit};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::channel::Channel;
-use super::error::{call_error, connection_replaced, login_pending, no_response};
-use super::login::Login;
+use super::error::{call_error, login_pending, no_response};
+use super::login::EndpointLogin;
 use super::members::MemberReports;
 use super::second_tries::{SecondTries, is_out_of_order};
 use super::session::Session;
@@ -24,7 +24,7 @@ const STEPS_MAX: u32 = 6;
 pub(super) struct Endpoint {
     url: String,
     channel: Arc<Channel>,
-    login: Option<Arc<Login>>,
+    login: Option<EndpointLogin>,
     members: Arc<MemberReports>,
     second_tries: Arc<SecondTries>,
     was_asked_for_version: AtomicBool,
@@ -37,7 +37,7 @@ impl Endpoint {
         url: &str,
         channel: &Arc<Channel>,
         all: &[Arc<Channel>],
-        login: Option<Arc<Login>>,
+        login: Option<EndpointLogin>,
         members: &Arc<MemberReports>,
     ) -> Self {
         Self {
@@ -54,6 +54,10 @@ impl Endpoint {
     /// The URL as it is configured.
     pub(super) fn url(&self) -> &str {
         &self.url
+    }
+
+    pub(super) fn is_source_of(&self, session: &Session) -> bool {
+        Arc::ptr_eq(&self.channel, &session.channel)
     }
 
     /// Makes one call, and gives up as [`SecondTries`] decides.
@@ -82,8 +86,8 @@ impl Endpoint {
         self.run(attempt_timeout, limit, None, call).await
     }
 
-    /// If etcd refuses the token, it has not applied the call, which is then made once more. That is common: etcd forgets
-    /// a token that is not used.
+    /// If etcd refuses the token, it has not applied the call, which is then made once more. That is common, because
+    /// tokens expire.
     async fn run<T, Answer>(
         &self,
         attempt_timeout: Duration,
@@ -100,7 +104,10 @@ impl Endpoint {
                 let session = Session { second_tries: second_tries.cloned(), ..self.begin_session(attempt_timeout) };
                 let session = Box::pin(self.complete(session)).await?;
                 match session.supervise(call(session.clone())).await {
-                    Err(error) if may_repeat && self.wants_new_token(error.kind) => self.forget_token(&session),
+                    Err(error)
+                        if may_repeat
+                            && error.kind == CallErrorKind::Unauthenticated
+                            && session.on_token_refused(&error) => {}
                     Err(error) => return Err(session.on_failure(error)),
                     Ok(answer) => {
                         self.channel.on_success();
@@ -111,17 +118,7 @@ impl Endpoint {
             }
         };
         let result = timeout(limit, attempts).await;
-        let result = result.unwrap_or_else(|_elapsed| Err(self.explain_timeout(no_response(limit), attempt_timeout)));
-        if let Some(login) = &self.login
-            && result
-                .as_ref()
-                .is_err_and(|error| error.kind == CallErrorKind::Timeout && *error != connection_replaced())
-            && let Some(connection) = self.channel.in_use()
-            && !is_out_of_order(&connection, attempt_timeout)
-        {
-            login.on_timeout(&self.channel, &connection, attempt_timeout);
-        }
-        result
+        result.unwrap_or_else(|_elapsed| Err(self.explain_timeout(no_response(limit), attempt_timeout)))
     }
 
     /// A session for a stream or a watch.
@@ -136,7 +133,7 @@ impl Endpoint {
 
     fn begin_session(&self, attempt_timeout: Duration) -> Session {
         let (channel, connection) = (Arc::clone(&self.channel), self.channel.connection());
-        let login = self.login.as_ref().map(|login| login.attempt(&channel, &connection, attempt_timeout));
+        let login = self.login.as_ref().map(|login| login.task_for(&channel, &connection, attempt_timeout));
         let members = Arc::clone(&self.members);
         Session { channel, connection, members, token: None, login, attempt_timeout, second_tries: None }
     }
@@ -166,39 +163,11 @@ impl Endpoint {
     /// Names the step that takes so long.
     fn explain_timeout(&self, error: CallError, attempt_timeout: Duration) -> CallError {
         let Some(connection) = self.channel.in_use() else { return error };
-        if self.login.as_ref().is_some_and(|it| it.is_pending()) && !is_out_of_order(&connection, attempt_timeout) {
+        if self.login.as_ref().is_some_and(EndpointLogin::is_pending) && !is_out_of_order(&connection, attempt_timeout)
+        {
             return login_pending();
         }
         connection.unfinished_step().unwrap_or(error)
-    }
-
-    /// Waits until this endpoint seems to be out of order while another one works.
-    pub(super) async fn overtaken(&self, attempt_timeout: Duration) -> CallError {
-        loop {
-            sleep(attempt_timeout).await;
-            if let Some(connection) = self.channel.in_use()
-                && self.second_tries.is_other_better(&connection, attempt_timeout).await
-            {
-                return self.explain_timeout(no_response(attempt_timeout), attempt_timeout);
-            }
-        }
-    }
-
-    /// Gets a new token for the stream that replaces a refused one. If that fails, the new stream reports it.
-    pub(super) async fn renew_token(&self, refused: &Session) {
-        self.forget_token(refused);
-        drop(self.session(refused.attempt_timeout).await);
-    }
-
-    fn forget_token(&self, refused: &Session) {
-        if let Some((login, attempt)) = self.login.as_ref().zip(refused.login.as_ref()) {
-            login.on_refused(attempt);
-        }
-    }
-
-    /// Whether a new token may fix this failure.
-    pub(super) fn wants_new_token(&self, kind: CallErrorKind) -> bool {
-        self.login.is_some() && kind == CallErrorKind::Unauthenticated
     }
 
     /// Whether the member serves a read without a token. One that has long been silent is not waited for.
@@ -206,11 +175,6 @@ impl Endpoint {
         let connection = self.channel.in_use().filter(|connection| !is_out_of_order(connection, attempt_timeout));
         let Some(connection) = connection else { return false };
         timeout(response_limit(attempt_timeout), connection.is_healthy()).await == Ok(true)
-    }
-
-    /// Whether a token that etcd may hold back is being checked or has been. A call may have been sent with it.
-    pub(super) fn has_doubted_token(&self) -> bool {
-        self.login.as_ref().is_some_and(|login| login.has_doubted())
     }
 
     pub(super) fn response_time(&self) -> ResponseTime {
@@ -226,12 +190,8 @@ impl Endpoint {
         self.was_asked_for_version.store(false, Ordering::Relaxed);
     }
 
-    /// Gives up the connection, and the token that its server has issued. Streams on the connection stay until the core
-    /// closes them.
+    /// Streams on the connection stay until the core closes them.
     pub(super) fn drop_connection(&self) {
         self.channel.redial();
-        if let Some(login) = &self.login {
-            login.forget();
-        }
     }
 }

@@ -44,18 +44,41 @@ pub enum EtcdError {
     /// A task of the adapter panicked: a bug.
     #[error("a task of the etcd adapter ended unexpectedly: {0}")]
     TaskDied(tokio::task::JoinError),
-    /// No endpoint answered.
-    #[error("no etcd endpoint answered: {}", .0.iter().map(|(endpoint, error)| format!("{endpoint}: {}", error.message)).collect::<Vec<_>>().join("; "))]
-    NoAnswer(Vec<(String, CallError)>),
 }
 
 impl From<EtcdError> for StoreError {
     fn from(error: EtcdError) -> Self {
         match error {
             EtcdError::File { .. } | EtcdError::Endpoint { .. } => Self::Refused(error.to_string()),
-            EtcdError::NoAnswer(_) => Self::Unavailable(error.to_string()),
             EtcdError::TaskDied(_) => Self::Bug(error.to_string()),
         }
+    }
+}
+
+/// The URL and the error of each endpoint that has failed a call. There is at least one, and the endpoint in use is first.
+#[derive(Debug)]
+pub(super) struct Failures(pub(super) Vec<(String, CallError)>);
+
+impl Failures {
+    pub(super) fn at(url: &str, error: CallError) -> Self {
+        Self(vec![(url.to_owned(), error)])
+    }
+
+    pub(super) fn first(&self) -> &CallError {
+        &self.0[0].1
+    }
+
+    /// What the first error means for a call about the keys that begin with `prefix`.
+    pub(super) fn about(&self, prefix: &str) -> StoreError {
+        let (url, CallError { kind, message }) = &self.0[0];
+        store_error(&call_error(*kind, format!("{url}: {message}")), prefix)
+    }
+}
+
+impl From<Failures> for StoreError {
+    fn from(Failures(all): Failures) -> Self {
+        let reasons: Vec<_> = all.iter().map(|(url, error)| format!("{url}: {}", error.message)).collect();
+        Self::Unavailable(format!("no etcd endpoint answered: {}", reasons.join("; ")))
     }
 }
 
@@ -78,18 +101,36 @@ pub(super) fn no_response(limit: Duration) -> CallError {
     call_error(CallErrorKind::Timeout, format!("no answer within {}", HumanDuration(limit)))
 }
 
-/// The member responds, so waiting for it is better than another login elsewhere.
 pub(super) fn login_pending() -> CallError {
     call_error(CallErrorKind::Timeout, "no answer to the login yet; etcd may be busy checking passwords")
+}
+
+pub(super) fn comparison_pending() -> CallError {
+    call_error(CallErrorKind::Timeout, "no answer yet from another endpoint, which may belong to another etcd cluster")
+}
+
+/// Whether the endpoint that was called responds, so that there is no reason to leave it.
+pub(super) fn is_pending(error: &CallError) -> bool {
+    *error == login_pending() || *error == comparison_pending()
 }
 
 pub(super) fn connection_replaced() -> CallError {
     call_error(CallErrorKind::Timeout, "no answer over the old connection; a new connection works")
 }
 
+/// Whether etcd has refused a JWT because a user or a role has changed since the login.
+pub(super) fn is_outdated_token(error: &CallError) -> bool {
+    error.message.contains(OLD_TOKEN)
+}
+
 /// Whether the member has no leader, for example because it is partitioned from the others.
 pub(super) fn is_no_leader(error: &CallError) -> bool {
     error.kind == CallErrorKind::Unavailable && error.message.contains(NO_LEADER)
+}
+
+/// Whether the endpoint may serve the call at once over its next connection, which can reach another member.
+pub(super) fn may_pass_on_new_connection(error: &CallError) -> bool {
+    error.kind == CallErrorKind::Unavailable || *error == connection_replaced()
 }
 
 /// Whether the server, or a proxy, has refused a call that another connection might serve. A missing lease or revision
@@ -102,7 +143,7 @@ pub(super) fn is_refusal(CallError { kind, message }: &CallError) -> bool {
 pub(super) fn store_error(CallError { kind, message }: &CallError, prefix: &str) -> StoreError {
     match kind {
         CallErrorKind::PermissionDenied => StoreError::Refused(format!(
-            "etcd refuses: {message}; the user of --etcd-user needs to read and write keys that begin with {prefix}"
+            "etcd refuses: {message}; the etcd user needs to read and write keys that begin with {prefix}"
         )),
         // No setting of the caller is wrong, and it can go on as soon as there is room.
         CallErrorKind::NoSpace => StoreError::Unavailable(format!(
@@ -223,11 +264,18 @@ pub(super) fn kind_of(code: Code, message: &str) -> CallErrorKind {
 }
 
 fn status_message(status: &Status) -> String {
-    match (status.message().is_empty(), status.message().contains("user name is empty")) {
-        (true, _) => status.code().description().to_owned(),
-        (false, true) => "etcd requires authentication: set --etcd-user and --etcd-password-file".to_owned(),
-        (false, false) => status.message().to_owned(),
-    }
+    let message = match status.message() {
+        "" => status.code().description(),
+        said if said.contains("user name is empty") => {
+            "etcd requires authentication: set --etcd-user and --etcd-password-file"
+        }
+        said if said.contains("decoded message length too large") => {
+            "the response is larger than 4 MiB, so another program has written huge values among this election's keys; \
+             find them with etcdctl get --prefix, stop that program, and delete its keys, but never a held lock key"
+        }
+        said => said,
+    };
+    message.to_owned()
 }
 
 /// The kind and the message for a failed connection. The cause is at the end of the chain of sources.

@@ -82,12 +82,7 @@ pub(super) async fn run(endpoint: &Endpoint, attempt_timeout: Duration, id: Stre
                 error = session.end_of_streams() => error,
                 Err(error) = supervise(&session, &is_waiting) => error,
             };
-            if endpoint.wants_new_token(error.kind) {
-                endpoint.renew_token(&session).await;
-                error
-            } else {
-                session.on_failure(error)
-            }
+            session.on_failure(error)
         }
         Err(error) => error,
     };

@@ -20,7 +20,7 @@ use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
 use crate::election::etcd::{
     CallError, CallErrorKind, EtcdEffect, EtcdEvent, Finding, Request, TermEndQuery, WatchTarget,
 };
-use crate::election::{Effect, Event};
+use crate::election::{Effect, Event, PublicState, View};
 use crate::ids::{EndpointId, Identity, LeaseId, Revision, StreamId, WatchId};
 use crate::lock_key::LockKeyName;
 use crate::timings::Timings;
@@ -105,7 +105,7 @@ impl Etcd {
             reports,
             inbox,
             ready: VecDeque::new(),
-            permission_check_in: timings.promise().map(|_| 0),
+            permission_check_in: timings.asks_for_deputy().then_some(0),
         })
     }
 
@@ -277,8 +277,9 @@ impl Etcd {
 
     fn use_credentials(&mut self, credentials: Credentials) -> Result<(), EtcdError> {
         self.endpoints = self.cluster.endpoints_for_election(&credentials, self.timings.lease_ttl(), &self.reports)?;
-        // Drop the open connections even if the certificates are the same, because the password may have changed.
-        self.endpoints.iter().for_each(|endpoint| endpoint.drop_connection());
+        if let Some(login) = &self.cluster.login {
+            login.forget();
+        }
         self.credentials = credentials;
         Ok(())
     }
@@ -293,6 +294,12 @@ impl LockAdapter for Etcd {
         let Effect::Etcd(effect) = effect else { return Some(effect) };
         self.execute(effect);
         None
+    }
+
+    fn on_view(&mut self, view: &View) {
+        if let Some(login) = &self.cluster.login {
+            login.set_standby(view.state == PublicState::Standby && view.leader.is_some());
+        }
     }
 
     fn query_term_end(&mut self, TermEndQuery { endpoint, subject }: TermEndQuery) {

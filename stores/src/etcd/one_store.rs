@@ -1,110 +1,59 @@
 //! Finds out whether the endpoints belong to one etcd. Two etcds would each give out the same run, or the same lock.
 //!
-//! Ids prove nothing: all etcds with default flags have the same ones. So a new key, the mark, is written through one
-//! endpoint and read from the others. The reads are linearizable, so a member that lags cannot miss it.
+//! Ids prove nothing: all etcds with default flags have the same ones. So a lease with a random id is granted through one
+//! endpoint and looked up at the others. That changes no key, and needs no permission.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bellwether_core::response_time::response_limit;
-use etcd_client::{LeaseGrantOptions, PutOptions};
+use etcd_client::LeaseGrantOptions;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
 use super::endpoint::Endpoint;
-use super::error::{call_error, from_client_error, login_pending};
+use super::error::{call_error, comparison_pending, from_client_error};
 use super::pool::{ATTEMPT_TIMEOUT, Endpoints, call_at};
 use super::session::Session;
 use crate::election::etcd::{CallError, CallErrorKind};
+use crate::ids::LeaseId;
 use crate::random::random;
 
-/// Longer than a request about a job may take. Then etcd removes the mark, also if this process has died.
-const MARK_TTL_SECONDS: i64 = 10;
+/// Longer than the comparison with a slow endpoint takes. Then etcd removes the lease, also if this process has died.
+const LEASE_TTL_SECONDS: i64 = 20;
 
-/// An endpoint that belongs to another etcd than the one in use, which has written `mark`. Endpoints that are down are left out.
+/// What the endpoints know of a lease. Those that are down are left out.
+#[derive(Default)]
+struct Census<'a> {
+    /// More than half of the endpoints know it. As in the election, that is enough, because only one etcd can have that many.
+    has_majority: bool,
+    foreign: Vec<&'a Endpoint>,
+    /// An endpoint works, but has not yet shown where it belongs.
+    is_undecided: bool,
+}
+
+pub(super) async fn grant_lease(endpoint: &Endpoint) -> Result<LeaseId, CallError> {
+    let id = (random() >> 1).cast_signed();
+    let options = || Some(LeaseGrantOptions::new().with_id(id));
+    call_at(endpoint, |mut client| async move { client.lease_grant(LEASE_TTL_SECONDS, options()).await }).await?;
+    Ok(LeaseId(id))
+}
+
+/// An endpoint that belongs to another etcd than the one in use, which has just granted `lease`.
 ///
-/// As in the election, it is enough that more than half of the endpoints belong to that one's etcd: only one etcd
-/// can have that many. So a silent member delays no start. If more than half belong to other etcds, the endpoint in use is
-/// the stray one. It then fails like a member that is down, so that the caller goes on to the next.
-pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Result<Option<&'a Endpoint>, CallError> {
-    let mut reads = FuturesUnordered::new();
-    for other in known.others() {
-        reads.push(async move { (other, has_key(other, mark).await) });
+/// If more than half of the endpoints belong to other etcds, the endpoint in use is the stray one. It then fails like a
+/// member that is down, so that the caller goes on to the next.
+pub(super) async fn foreign_endpoint(known: &Endpoints, lease: LeaseId) -> Result<Option<&Endpoint>, CallError> {
+    let Census { has_majority, mut foreign, is_undecided } = census(&known.all, known.in_use(), lease).await?;
+    if has_majority {
+        return Ok(None);
     }
-    let count = reads.len() + 1;
-    let (mut with_mark, mut foreign, mut is_undecided) = (1, Vec::new(), false);
-    while let Some((other, read)) = reads.next().await {
-        match read {
-            Ok(Some(true)) => with_mark += 1,
-            Ok(Some(false)) => foreign.push(other),
-            Ok(None) => is_undecided = true,
-            Err(_down) => {}
-        }
-        if with_mark * 2 > count {
-            return Ok(None);
-        }
-    }
-    // The mark expires if this machine is paused.
-    if !foreign.is_empty() && has_key(known.in_use(), mark).await? != Some(true) {
-        return Err(call_error(CallErrorKind::Timeout, "the comparison of the endpoints took too long"));
-    }
-    if foreign.len() * 2 > count {
+    if foreign.len() * 2 > known.all.len() {
         let why = "--etcd-endpoints names more than one etcd cluster, and most endpoints belong to another than this \
                    one; repair this member if it has formed its own cluster, or correct the list";
         return Err(call_error(CallErrorKind::Unavailable, why));
     }
-    // The callers stay with the endpoint in use after this error.
-    if foreign.is_empty() && is_undecided { Err(login_pending()) } else { Ok(foreign.pop()) }
-}
-
-/// What a test has found out about the endpoints.
-pub(super) struct Comparison<'a> {
-    /// A member of the etcd in which a candidate would lead. `None` if no etcd has enough of the endpoints.
-    pub(super) member: Option<&'a Endpoint>,
-    /// Two endpoints that belong to different etcds.
-    pub(super) differing: Option<[&'a Endpoint; 2]>,
-}
-
-/// Applies the election's rule for a test, which must change no key. `first` is an endpoint that responds.
-pub(super) async fn compare<'a>(endpoints: &'a [Arc<Endpoint>], first: &'a Endpoint) -> Comparison<'a> {
-    let (has_majority, foreign) = members_by_lease(endpoints, first).await.unwrap_or_default();
-    let Some(other) = foreign.first() else { return Comparison { member: Some(first), differing: None } };
-    let (mut member, differing) = (has_majority.then_some(first), Some([first, *other]));
-    for other in foreign {
-        if member.is_none() && members_by_lease(endpoints, other).await.is_some_and(|(has_majority, _)| has_majority) {
-            member = Some(other);
-        }
-    }
-    Comparison { member, differing }
-}
-
-/// Whether most endpoints belong to the etcd of `first`, and those that were seen not to. A lease takes the place of the
-/// mark. etcd's leader responds to the question about a lease, so a member that lags does not matter.
-async fn members_by_lease<'a>(endpoints: &'a [Arc<Endpoint>], first: &Endpoint) -> Option<(bool, Vec<&'a Endpoint>)> {
-    if endpoints.len() < 2 {
-        return None;
-    }
-    let id = (random() >> 1).cast_signed();
-    let options = || Some(LeaseGrantOptions::new().with_id(id));
-    call_at(first, |mut client| async move { client.lease_grant(MARK_TTL_SECONDS, options()).await }).await.ok()?;
-    let ask = |other: &'a Arc<Endpoint>| async move {
-        let lease = call_at(other, |mut client| async move { client.lease_time_to_live(id, None).await }).await;
-        (&**other, lease.map(|lease| lease.ttl() >= 0))
-    };
-    let mut responses: FuturesUnordered<_> = endpoints.iter().filter(|it| it.url() != first.url()).map(ask).collect();
-    let (mut with_lease, mut foreign) = (1, Vec::new());
-    while with_lease * 2 <= endpoints.len()
-        && let Some((other, has_lease)) = responses.next().await
-    {
-        match has_lease {
-            Ok(true) => with_lease += 1,
-            Ok(false) => foreign.push(other),
-            Err(_down) => {}
-        }
-    }
-    // This fails if the lease has expired meanwhile.
-    call_at(first, |mut client| async move { client.lease_revoke(id).await }).await.ok()?;
-    Some((with_lease * 2 > endpoints.len(), foreign))
+    if foreign.is_empty() && is_undecided { Err(comparison_pending()) } else { Ok(foreign.pop()) }
 }
 
 /// The message for a foreign endpoint.
@@ -117,33 +66,83 @@ pub(super) fn two_stores(known: &Endpoints, foreign: &Endpoint, harm: &str) -> S
     )
 }
 
-/// Returns the key. It is among the jobs, because the user may have no other permission. With `~` it is no job's name
-/// and sorts after all of them, so it pushes none out of a list. Two etcds can grant the same lease, so it also has a random number.
-pub(super) async fn write_mark(endpoint: &Endpoint, prefix: &str) -> Result<String, CallError> {
-    let granted = call_at(endpoint, |mut client| async move { client.lease_grant(MARK_TTL_SECONDS, None).await });
-    let lease = granted.await?.id();
-    let mark = format!("{prefix}~{:016x}-{lease:x}", random());
-    let (key, options) = (mark.as_str(), || Some(PutOptions::new().with_lease(lease)));
-    call_at(endpoint, |mut client| async move { client.put(key, "", options()).await }).await?;
-    Ok(mark)
+/// What a test has found out about the endpoints.
+pub(super) struct Comparison<'a> {
+    /// A member of the etcd in which a candidate would lead. `None` if no etcd has enough of the endpoints.
+    pub(super) member: Option<&'a Endpoint>,
+    /// Two endpoints that belong to different etcds.
+    pub(super) differing: Option<[&'a Endpoint; 2]>,
 }
 
-/// `None` if the endpoint serves reads but may hold the token back, as another etcd would.
-async fn has_key(endpoint: &Endpoint, key: &str) -> Result<Option<bool>, CallError> {
-    let read = |session: Session| async move {
-        let found = session.client().await?.get(key, None).await.map_err(|error| from_client_error(&error))?;
-        Ok(Some(!found.kvs().is_empty()))
-    };
-    let mut found = endpoint.call(ATTEMPT_TIMEOUT, read).await;
+/// Applies the election's rule for a test, which must leave nothing behind. `first` is an endpoint that responds.
+pub(super) async fn compare<'a>(all: &'a [Arc<Endpoint>], first: &'a Endpoint) -> Comparison<'a> {
+    let Census { has_majority, foreign, .. } = trial_census(all, first).await.unwrap_or_default();
+    let Some(other) = foreign.first() else { return Comparison { member: Some(first), differing: None } };
+    let (mut member, differing) = (has_majority.then_some(first), Some([first, *other]));
+    for other in foreign {
+        if member.is_none() && trial_census(all, other).await.is_some_and(|census| census.has_majority) {
+            member = Some(other);
+        }
+    }
+    Comparison { member, differing }
+}
+
+async fn trial_census<'a>(all: &'a [Arc<Endpoint>], first: &Endpoint) -> Option<Census<'a>> {
+    if all.len() < 2 {
+        return None;
+    }
+    let lease = grant_lease(first).await.ok()?;
+    let census = census(all, first, lease).await;
+    call_at(first, |mut client| async move { client.lease_revoke(lease.0).await }).await.ok()?;
+    census.ok()
+}
+
+/// It ends as soon as there is a majority, so a silent member delays no start. `first` has granted the lease.
+async fn census<'a>(all: &'a [Arc<Endpoint>], first: &Endpoint, lease: LeaseId) -> Result<Census<'a>, CallError> {
+    let ask = |other: &'a Arc<Endpoint>| async move { (&**other, knows(other, lease).await) };
+    let mut responses: FuturesUnordered<_> = all.iter().filter(|it| it.url() != first.url()).map(ask).collect();
+    let (mut members, mut census) = (1, Census::default());
+    while members * 2 <= all.len()
+        && let Some((other, response)) = responses.next().await
+    {
+        match response {
+            Ok(Some(true)) => members += 1,
+            Ok(Some(false)) => census.foreign.push(other),
+            Ok(None) => census.is_undecided = true,
+            Err(_down) => {}
+        }
+    }
+    census.has_majority = members * 2 > all.len();
+    // The lease expires if this machine is paused.
+    if !census.foreign.is_empty() && !first.call(ATTEMPT_TIMEOUT, |session| look_up(session, lease)).await? {
+        return Err(call_error(CallErrorKind::Timeout, "the comparison of the endpoints took too long"));
+    }
+    Ok(census)
+}
+
+/// `None` if the endpoint works but has not decided the question. An error means that it is down.
+async fn knows(endpoint: &Endpoint, lease: LeaseId) -> Result<Option<bool>, CallError> {
+    let ask = |session| look_up(session, lease);
+    let ask_patiently = || endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), ask);
+    let mut found = endpoint.call(ATTEMPT_TIMEOUT, ask).await;
     // One failure proves little: a faster endpoint may have overtaken this one, or only the old connection has ended.
     // An endpoint that is down delays only one start.
     if found.is_err() && !endpoint.seemed_down.load(Ordering::Relaxed) {
-        found = endpoint.call_within(ATTEMPT_TIMEOUT, response_limit(ATTEMPT_TIMEOUT), read).await;
+        found = ask_patiently().await;
     }
-    let has_timed_out = found.as_ref().is_err_and(|error| error.kind == CallErrorKind::Timeout);
-    if has_timed_out && endpoint.has_doubted_token() && endpoint.is_healthy(ATTEMPT_TIMEOUT).await {
-        found = Ok(None);
-    }
-    endpoint.seemed_down.store(found.is_err(), Ordering::Relaxed);
-    found
+    let known = match found {
+        Ok(true) => Ok(Some(true)),
+        // A member that takes itself for etcd's leader responds from its own state. A linearizable read brings that up to date.
+        Ok(false) if endpoint.is_healthy(ATTEMPT_TIMEOUT).await => Ok(ask_patiently().await.ok()),
+        Ok(false) => Ok(None),
+        Err(error) if error.kind == CallErrorKind::Timeout && endpoint.is_healthy(ATTEMPT_TIMEOUT).await => Ok(None),
+        Err(error) => Err(error),
+    };
+    endpoint.seemed_down.store(known.is_err(), Ordering::Relaxed);
+    known
+}
+
+async fn look_up(session: Session, lease: LeaseId) -> Result<bool, CallError> {
+    let found = session.client().await?.lease_time_to_live(lease.0, None).await;
+    Ok(found.map_err(|error| from_client_error(&error))?.granted_ttl() > 0)
 }

@@ -1,4 +1,4 @@
-//! When a call outside the election gives up on its endpoint. Each step has its own limit: connecting, logging in and
+//! When a call that is sent only once gives up on its endpoint. Each step has its own limit: connecting, logging in and
 //! every request. A read would overtake a call of several steps even in a healthy etcd.
 
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use crate::patience::Patience;
 /// After a stall, etcd responds to all waiting requests in any order. A read must be this far ahead to have overtaken.
 const LEAD_MAX: Duration = Duration::from_millis(100);
 
-/// A member that is busy with logins delays everything, and the next member would need another login. So a member that
-/// has sent anything on its connection is left only after a silence of this many attempt timeouts.
+/// A member that is busy with logins delays everything, and a login is no faster for being awaited elsewhere. So a member
+/// that has sent anything on its connection is left only after a silence of this many attempt timeouts.
 const SILENT_TIMEOUTS_MAX: u32 = 3;
 
 /// The gRPC methods that may wait for etcd's disk.

@@ -11,9 +11,9 @@ use tonic::body::Body;
 use tower::service_fn;
 
 use super::channel::Channel;
-use super::connection::{Connection, PING_ATTEMPT_TIMEOUT, Service, client_of};
+use super::connection::{Access, Connection, PING_ATTEMPT_TIMEOUT, Service, client_of};
 use super::error::{TransportFailure, call_error};
-use super::login::LoginAttempt;
+use super::login::TokenTask;
 use super::members::MemberReports;
 use super::second_tries::SecondTries;
 use crate::election::etcd::{CallError, CallErrorKind};
@@ -25,7 +25,7 @@ pub(super) struct Session {
     pub(super) members: Arc<MemberReports>,
     pub(super) token: Option<HeaderValue>,
     /// Where the token is from.
-    pub(super) login: Option<Arc<LoginAttempt>>,
+    pub(super) login: Option<Arc<TokenTask>>,
     pub(super) attempt_timeout: Duration,
     /// `None` if the caller decides when to give up.
     pub(super) second_tries: Option<Arc<SecondTries>>,
@@ -49,8 +49,21 @@ impl Session {
         }
     }
 
-    /// See [`Channel::on_failure`].
-    pub(super) fn on_failure(&self, error: CallError) -> CallError {
+    /// Makes the next session get another token. Returns `false` if there is no user to log in as.
+    pub(super) fn on_token_refused(&self, error: &CallError) -> bool {
+        self.login.as_ref().inspect(|login| login.on_refused(Access::after_refusal(error))).is_some()
+    }
+
+    /// See [`Channel::on_failure`]. A refused token says nothing about the connection.
+    pub(super) fn on_failure(&self, mut error: CallError) -> CallError {
+        // etcd gives the same error for a user that does not exist.
+        let has_only_certificate = self.login.is_none() && self.channel.dialler.has_client_certificate();
+        if error.kind == CallErrorKind::PermissionDenied && has_only_certificate {
+            error.message.push_str(" (the user is the common name of --etcd-cert-file, and must exist in etcd)");
+        }
+        if error.kind == CallErrorKind::Unauthenticated && self.on_token_refused(&error) {
+            return error;
+        }
         self.channel.on_failure(&self.connection, error)
     }
 

@@ -1,27 +1,25 @@
 //! Reads the state of elections, for the command line.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use etcd_client::GetOptions;
-use futures_util::StreamExt as _;
+use futures_util::future::OptionFuture;
+use futures_util::{StreamExt as _, stream};
 
 use super::calls::observe;
-use super::channel::with_redials;
 use super::cluster::Cluster;
-use super::endpoint::Endpoint;
-use super::error::{EtcdError, call_error, from_client_error, store_error};
+use super::error::{Failures, call_error, from_client_error, store_error};
 use super::keys::ElectionKeys;
 use super::one_store::compare;
-use super::pool::ATTEMPT_TIMEOUT;
+use super::pool::{ATTEMPT_TIMEOUT, Pool, ReadPolicy};
 use super::probe::ask_version;
 use super::records::list;
 use super::session::Session;
 use super::version::known_problem;
 use crate::contract::{
-    ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, StoreCall, Survey, SurveyScope,
-    Surveyor,
+    ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, NamedRecord, StoreCall, StoreError,
+    Survey, SurveyScope, Surveyor,
 };
 use crate::election::drop_second_keys;
 use crate::election::etcd::{Body, CallError, CallErrorKind, CandidateKey, Layout};
@@ -33,138 +31,119 @@ use crate::lock_key::{DEFAULT_PREFIX, LockKeyName};
 const PAGE_KEYS_MAX: i64 = 2000;
 /// Enough for the longest list of elections, each with a hundred candidates and jobs.
 const PAGES_MAX: usize = 50;
-/// How many elections are read at the same time. A person waits, but so do the renewals of all leaders.
-const CONCURRENT_MAX: usize = 8;
+/// How many elections are read at the same time. The longest list then takes 32 round trips, and a leader's renewal
+/// waits in etcd for at most this many short reads.
+const CONCURRENT_MAX: usize = 64;
+
+/// The elections of a store, each with whether it is a queue. The value says whether it has jobs.
+type Found = BTreeMap<(ElectionName, bool), bool>;
 
 pub(super) struct KeySurveyor {
-    cluster: Cluster,
+    pool: Pool,
     election: ElectionName,
     key: LockKeyName,
     timeout: Duration,
-    /// The one that has answered last is the first. It is empty before the first read.
-    endpoints: Vec<Arc<Endpoint>>,
-    /// The warning about the version of the first endpoint. `None` until that endpoint was asked.
-    warnings: Option<Vec<String>>,
-}
-
-impl KeySurveyor {
-    pub(super) fn new(cluster: &Cluster, election: &ElectionName, key: &LockKeyName, timeout: Duration) -> Self {
-        Self {
-            cluster: cluster.clone(),
-            election: election.clone(),
-            key: key.clone(),
-            timeout,
-            endpoints: Vec::new(),
-            warnings: None,
-        }
-    }
-
-    /// Reads from the first endpoint that answers. If none does, the error contains the reason of each.
-    async fn read(&mut self, scope: SurveyScope) -> Result<Survey, EtcdError> {
-        let Self { cluster, election, key, timeout, endpoints, warnings } = self;
-        if endpoints.is_empty() {
-            *endpoints = cluster.endpoints()?;
-        }
-        let mut failures = Vec::new();
-        for untried in (0..endpoints.len()).rev() {
-            let reader = Reader { endpoint: &endpoints[0], timeout: *timeout };
-            let read = tokio::select! {
-                read = with_redials(|| reader.read(scope, election, key)) => read,
-                error = reader.endpoint.overtaken(ATTEMPT_TIMEOUT), if untried > 0 => Err(error),
-            };
-            match read {
-                Ok(survey) => {
-                    cluster.note_surveyed(&endpoints[0]);
-                    if warnings.is_none() {
-                        let version = ask_version(&endpoints[0], *timeout).await.ok().flatten();
-                        let problem = |version: String| Some(format!("etcd {version}: {}", known_problem(&version)?));
-                        *warnings = Some(version.and_then(problem).into_iter().collect());
-                    }
-                    return Ok(Survey { warnings: warnings.clone().unwrap_or_default(), ..survey });
-                }
-                Err(failure) => failures.push((endpoints[0].url().to_owned(), failure)),
-            }
-            endpoints.rotate_left(1);
-            *warnings = None;
-        }
-        // The credentials may be outdated.
-        endpoints.clear();
-        Err(EtcdError::NoAnswer(failures))
-    }
+    /// The last endpoint that was asked for its version, and the warnings about that version.
+    warnings: Option<(String, Vec<String>)>,
 }
 
 impl Surveyor for KeySurveyor {
     fn survey(&mut self, scope: SurveyScope) -> StoreCall<'_, Survey> {
-        Box::pin(async move { Ok(self.read(scope).await?) })
+        Box::pin(async move {
+            let survey = match scope {
+                SurveyScope::Election => self.one().await,
+                SurveyScope::Namespace => self.all(&format!("{DEFAULT_PREFIX}{}/", self.election.namespace)).await,
+                SurveyScope::Store => self.all(DEFAULT_PREFIX).await,
+            };
+            // etcd may be upgraded while it is away.
+            self.warnings.take_if(|_| survey.is_err());
+            let survey = survey?;
+            Ok(Survey { warnings: self.version_warnings().await?, ..survey })
+        })
     }
 
     /// The revision of the etcd in which a candidate would lead.
     fn token_floor(&mut self, _wanted: Revision) -> StoreCall<'_, Revision> {
         Box::pin(async {
-            self.read(SurveyScope::Election).await?;
-            let first = &*self.endpoints[0];
-            let endpoint = compare(&self.endpoints, first).await.member.unwrap_or(first);
-            let keys = Reader { endpoint, timeout: self.timeout }.keys(&self.key).await;
+            self.keys(&self.key).await??;
+            let known = self.pool.endpoints().await?;
+            let endpoint = compare(&known.all, known.in_use()).await.member.unwrap_or_else(|| known.in_use());
+            let keys =
+                endpoint.call_within(ATTEMPT_TIMEOUT, self.timeout, |session| read_keys(session, &self.key)).await;
             Ok(keys.map_err(|error| store_error(&error, self.key.as_str()))?.revision)
         })
     }
 }
 
-#[derive(Clone, Copy)]
-struct Reader<'a> {
-    endpoint: &'a Endpoint,
-    timeout: Duration,
-}
+impl KeySurveyor {
+    pub(super) fn new(cluster: &Cluster, election: &ElectionName, key: &LockKeyName, timeout: Duration) -> Self {
+        Self { pool: Pool::new(cluster), election: election.clone(), key: key.clone(), timeout, warnings: None }
+    }
 
-impl Reader<'_> {
-    async fn read(self, scope: SurveyScope, election: &ElectionName, key: &LockKeyName) -> Result<Survey, CallError> {
-        match scope {
-            SurveyScope::Election => self.one(election, key).await,
-            SurveyScope::Namespace => self.all(&format!("{DEFAULT_PREFIX}{}/", election.namespace)).await,
-            SurveyScope::Store => self.all(DEFAULT_PREFIX).await,
+    /// The outer error means that the credentials cannot be read.
+    async fn read<T, Response>(&self, call: impl Fn(Session) -> Response) -> Result<Result<T, Failures>, StoreError>
+    where
+        Response: Future<Output = Result<T, CallError>>,
+    {
+        Ok(self.pool.read(&self.pool.endpoints().await?, ReadPolicy::within(self.timeout), call).await)
+    }
+
+    async fn version_warnings(&mut self) -> Result<Vec<String>, StoreError> {
+        let known = self.pool.endpoints().await?;
+        let url = known.in_use().url();
+        if self.warnings.as_ref().is_none_or(|(asked, _)| asked != url) {
+            let version = ask_version(known.in_use(), self.timeout).await.ok().flatten();
+            let problem = |version: String| Some(format!("etcd {version}: {}", known_problem(&version)?));
+            self.warnings = Some((url.to_owned(), version.and_then(problem).into_iter().collect()));
         }
+        Ok(self.warnings.clone().unwrap_or_default().1)
     }
 
-    async fn one(self, election: &ElectionName, key: &LockKeyName) -> Result<Survey, CallError> {
-        let keys = self.keys(key).await?;
-        Ok(Survey { elections: vec![self.with_records(election.clone(), key, Ok(keys)).await], ..Survey::default() })
+    async fn one(&self) -> Result<Survey, StoreError> {
+        let keys = self.keys(&self.key).await??;
+        let election = state_of(self.election.clone(), &self.key, Ok(keys), self.records(&self.key).await);
+        Ok(Survey { elections: vec![election], ..Survey::default() })
     }
 
-    async fn all(self, prefix: &str) -> Result<Survey, CallError> {
-        let (found, is_complete) = self.find(prefix).await.map_err(|mut error| {
+    async fn all(&self, prefix: &str) -> Result<Survey, StoreError> {
+        let (found, is_complete) = self.find(prefix).await?;
+        let read = |((election, is_queue), has_jobs): ((ElectionName, bool), bool)| async move {
+            let layout = if is_queue { Layout::Queue } else { Layout::Key };
+            let key = LockKeyName::default_of(&election.namespace, &election.name).with(layout);
+            let records = OptionFuture::from(has_jobs.then(|| self.records(&key)));
+            let (keys, records) = tokio::join!(self.keys(&key), records);
+            let keys = keys.and_then(|keys| keys.map_err(|failures| store_error(failures.first(), key.as_str())));
+            state_of(election, &key, keys, records.unwrap_or(Ok(Vec::new())))
+        };
+        let elections = stream::iter(found).map(read).buffer_unordered(CONCURRENT_MAX).collect().await;
+        Ok(Survey { elections, is_cut: !is_complete, ..Survey::default() })
+    }
+
+    /// The elections that have keys with this prefix, and whether these are all.
+    async fn find(&self, prefix: &str) -> Result<(Found, bool), StoreError> {
+        // The prefix ends with a slash, and `0` is the next character.
+        let end = format!("{}0", prefix.trim_end_matches('/'));
+        let options = &GetOptions::new().with_range(end).with_keys_only().with_limit(PAGE_KEYS_MAX);
+        let advise = |mut error: CallError| {
             if error.kind == CallErrorKind::PermissionDenied {
                 let fix = format!("--all needs to read the keys below {prefix}, and fewer with --namespace");
                 error.message = format!("{}; {fix}", error.message);
             }
             error
-        })?;
-        let read = |(election, is_queue): (ElectionName, bool)| async move {
-            let layout = if is_queue { Layout::Queue } else { Layout::Key };
-            let key = LockKeyName::default_of(&election.namespace, &election.name).with(layout);
-            self.with_records(election, &key, self.keys(&key).await).await
         };
-        let elections = futures_util::stream::iter(found).map(read).buffered(CONCURRENT_MAX).collect().await;
-        Ok(Survey { elections, is_cut: !is_complete, ..Survey::default() })
-    }
-
-    /// The elections that have keys with this prefix, each with whether it is a queue. And whether these are all.
-    async fn find(self, prefix: &str) -> Result<(BTreeSet<(ElectionName, bool)>, bool), CallError> {
-        // The prefix ends with a slash, and `0` is the next character.
-        let end = format!("{}0", prefix.trim_end_matches('/'));
-        let options = &GetOptions::new().with_range(end).with_keys_only().with_limit(PAGE_KEYS_MAX);
-        let (mut found, mut from) = (BTreeSet::new(), prefix.as_bytes().to_vec());
+        let (mut found, mut from) = (Found::new(), prefix.as_bytes().to_vec());
         for _ in 0..PAGES_MAX {
             let start = &from;
             let read = |session: Session| async move {
                 let page = session.client().await?.get(start.clone(), Some(options.clone())).await;
-                page.map_err(|error| from_client_error(&error))
+                page.map_err(|error| advise(from_client_error(&error)))
             };
-            let page = self.endpoint.call_within(ATTEMPT_TIMEOUT, self.timeout, read).await?;
-            for election in page.kvs().iter().filter_map(|kv| election_of(kv.key_str().ok()?)) {
-                if found.len() == ELECTIONS_LISTED_MAX && !found.contains(&election) {
+            let page = self.read(read).await??;
+            for (election, is_job) in page.kvs().iter().filter_map(|kv| election_of(kv.key_str().ok()?)) {
+                if found.len() == ELECTIONS_LISTED_MAX && !found.contains_key(&election) {
                     return Ok((found, false));
                 }
-                found.insert(election);
+                *found.entry(election).or_default() |= is_job;
             }
             let Some(last) = page.kvs().last().filter(|_| page.more()) else { return Ok((found, true)) };
             from = [last.key(), b"\0"].concat();
@@ -172,38 +151,31 @@ impl Reader<'_> {
         Ok((found, false))
     }
 
-    async fn keys(self, name: &LockKeyName) -> Result<ElectionSnapshot, CallError> {
-        let keys = &ElectionKeys::new(name, &Identity::new(""));
-        let read = |session: Session| async move { read_over(&session, name, keys).await };
-        self.endpoint.call_within(ATTEMPT_TIMEOUT, self.timeout, read).await
+    async fn keys(&self, name: &LockKeyName) -> Result<Result<ElectionSnapshot, Failures>, StoreError> {
+        self.read(|session| read_keys(session, name)).await
     }
 
-    async fn with_records(
-        self,
-        name: ElectionName,
-        key: &LockKeyName,
-        keys: Result<ElectionSnapshot, CallError>,
-    ) -> ElectionState {
+    async fn records(&self, key: &LockKeyName) -> Result<Vec<NamedRecord>, StoreError> {
         let prefix = &key.jobs_prefix();
         let read = |session: Session| async move {
             list(session.client().await?, prefix).await.map_err(|error| from_client_error(&error))
         };
-        ElectionState {
-            name,
-            kind: key.lock(),
-            place: key.as_str().to_owned(),
-            lock: keys.map(LockState::Keys).map_err(|error| store_error(&error, key.as_str())),
-            records: self
-                .endpoint
-                .call_within(ATTEMPT_TIMEOUT, self.timeout, read)
-                .await
-                .map_err(|error| store_error(&error, prefix)),
-        }
+        self.read(read).await?.map_err(|failures| store_error(failures.first(), prefix))
     }
 }
 
-/// The election that a key belongs to if it has the default `--lock-key`, and whether the key is one of a queue.
-fn election_of(key: &str) -> Option<(ElectionName, bool)> {
+fn state_of(
+    name: ElectionName,
+    key: &LockKeyName,
+    keys: Result<ElectionSnapshot, StoreError>,
+    records: Result<Vec<NamedRecord>, StoreError>,
+) -> ElectionState {
+    ElectionState { name, kind: key.lock(), place: key.as_str().to_owned(), lock: keys.map(LockState::Keys), records }
+}
+
+/// The election that a key belongs to if it has the default `--lock-key`, with whether the key is one of a queue. And
+/// whether it is the record of a job.
+fn election_of(key: &str) -> Option<((ElectionName, bool), bool)> {
     let (namespace, rest) = key.strip_prefix(DEFAULT_PREFIX)?.split_once('/')?;
     let (name, rest) = rest.split_at(rest.find(['/', ':']).unwrap_or(rest.len()));
     check_namespace(namespace).and(check_election(name)).ok()?;
@@ -211,10 +183,12 @@ fn election_of(key: &str) -> Option<(ElectionName, bool)> {
     (rest != ":locks/epoch").then_some(())?;
     let is_of_one_key = ["", "/announced", "/held"].contains(&rest)
         || ["/candidates/", "/locks/", "/once/"].iter().any(|it| rest.starts_with(it));
-    Some((ElectionName { namespace: namespace.into(), name: name.into() }, !is_of_one_key))
+    let is_job = rest.starts_with("/once/") || rest.starts_with(":once/");
+    Some(((ElectionName { namespace: namespace.into(), name: name.into() }, !is_of_one_key), is_job))
 }
 
-async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -> Result<ElectionSnapshot, CallError> {
+async fn read_keys(session: Session, name: &LockKeyName) -> Result<ElectionSnapshot, CallError> {
+    let keys = &ElectionKeys::new(name, &Identity::new(""));
     let mut client = session.client().await?;
     let answer = Box::pin(observe(client.clone(), keys, None)).await?;
     let Body::Observed { lock, mut candidates, candidates_total, blockers, .. } = answer.body else {

@@ -24,38 +24,28 @@ pub(super) struct WatchTask {
 
 /// Reports the changes until the watch ends. Then reports the end.
 pub(super) async fn run(endpoint: &Endpoint, attempt_timeout: Duration, keys: &ElectionKeys, watch: WatchTask) {
-    let error = match endpoint.session(attempt_timeout).await {
-        Ok(session) => {
-            let error = watch.serve(&session, keys).await;
-            if may_be_stale_token(endpoint, &error) {
-                endpoint.renew_token(&session).await;
-                error
-            } else {
-                session.on_failure(error)
-            }
+    let mut may_repeat = true;
+    let error = loop {
+        let session = match endpoint.session(attempt_timeout).await {
+            Ok(session) => session,
+            Err(error) => break error,
+        };
+        let error = tokio::select! {
+            biased;
+            Err(error) = watch.serve(&session, keys) => error,
+            error = session.end_of_watches() => error,
+        };
+        // etcd checks the token only when it creates a watch. Version 3.4 refuses a stale one as "permission denied".
+        let may_be_stale = matches!(error.kind, CallErrorKind::Unauthenticated | CallErrorKind::PermissionDenied);
+        if !(may_be_stale && std::mem::take(&mut may_repeat) && session.on_token_refused(&error)) {
+            break session.on_failure(error);
         }
-        Err(error) => error,
     };
     report(&watch.reports, EtcdEvent::WatchEnded { watch: watch.id, error }).await;
 }
 
-/// etcd 3.4 cancels a watch with a stale token as "permission denied".
-fn may_be_stale_token(endpoint: &Endpoint, error: &CallError) -> bool {
-    endpoint.wants_new_token(error.kind)
-        || error.kind == CallErrorKind::PermissionDenied && endpoint.wants_new_token(CallErrorKind::Unauthenticated)
-}
-
 impl WatchTask {
-    /// Returns why the watch ended.
-    async fn serve(&self, session: &Session, keys: &ElectionKeys) -> CallError {
-        tokio::select! {
-            biased;
-            Err(error) = self.try_serve(session, keys) => error,
-            error = session.end_of_watches() => error,
-        }
-    }
-
-    async fn try_serve(&self, session: &Session, keys: &ElectionKeys) -> Result<std::convert::Infallible, CallError> {
+    async fn serve(&self, session: &Session, keys: &ElectionKeys) -> Result<std::convert::Infallible, CallError> {
         let mut options = WatchOptions::new().with_start_revision(self.from.0).with_progress_notify();
         match self.target {
             WatchTarget::Lock | WatchTarget::Candidate(_) => {}

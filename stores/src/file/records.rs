@@ -17,7 +17,9 @@ use super::location::Location;
 use super::names::Names;
 use super::replace::{Survives, remove, replace};
 use super::threads::Threads;
-use crate::contract::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, WritePurpose};
+use crate::contract::{
+    ConditionalWrite, NAMES_LISTED_MAX, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, WritePurpose,
+};
 use crate::ids::Revision;
 use crate::once::JobName;
 use crate::random::random;
@@ -54,6 +56,17 @@ impl RecordFiles {
         let location = Arc::clone(&self.location);
         Box::pin(self.threads.run(move || Ok(operation(&location.open()?, &location)?)))
     }
+
+    fn with_all_files<T: Send + 'static>(
+        &self,
+        operation: fn(&[&Folder<'_>], &Names, &BTreeSet<String>) -> T,
+    ) -> StoreCall<'_, T> {
+        self.in_folder(move |folder, location| {
+            let (copies, names) = (location.copies_if_usable(), &location.names);
+            let folders: Vec<_> = [folder].into_iter().chain(&copies).collect();
+            Ok(operation(&folders, names, &list_all(&folders, |file| names.job_in(file).is_some())?))
+        })
+    }
 }
 
 impl Records for RecordFiles {
@@ -68,10 +81,12 @@ impl Records for RecordFiles {
     }
 
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>> {
-        self.in_folder(|folder, location| {
-            let (copies, names) = (location.copies_if_usable(), &location.names);
-            let folders: Vec<_> = [folder].into_iter().chain(&copies).collect();
-            Ok(read_all(&folders, names, &list_all(&folders, |file| names.job_in(file).is_some())?))
+        self.with_all_files(read_all)
+    }
+
+    fn names(&self) -> StoreCall<'_, Vec<JobName>> {
+        self.with_all_files(|_, names, files| {
+            files.iter().filter_map(|file| names.job_in(file)).take(NAMES_LISTED_MAX).collect()
         })
     }
 

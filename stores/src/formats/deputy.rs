@@ -6,7 +6,7 @@ use std::ops::Not;
 use serde::{Deserialize, Serialize};
 
 use crate::election::{HeartbeatKey, NamedDeputy, Peer};
-use crate::ids::{DeputyId, Identity, MachineId};
+use crate::ids::{DeputyId, Identity, MachineId, shortened};
 
 /// Both fields. Without a deputy neither is written.
 #[derive(Default, Deserialize, Serialize)]
@@ -54,7 +54,7 @@ impl HeartbeatJson {
     pub fn peer(&self) -> Option<Peer> {
         let PeerJson { address, key, machine } = self.peer.as_ref()?;
         let key = HeartbeatKey(u128::from_str_radix(key, 16).ok()?.to_be_bytes());
-        Some(Peer { address: address.as_str().into(), key, machine: MachineId(number(machine)?) })
+        Some(Peer { address: shortened(address).into(), key, machine: MachineId(number(machine)?) })
     }
 
     /// The same for the deputy.

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::version::format_version;
-use crate::ids::Identity;
+use crate::ids::{Identity, shortened};
 use crate::once::{CommandHash, JobInterval, JobRecord, KeepAlive, Neighbours, Report, RunId, RunState, Trouble};
 use crate::timestamps::{millis, timestamp, wall_time};
 
@@ -155,7 +155,7 @@ fn from_json(json: &RecordJson) -> Option<JobRecord> {
             None => None,
         },
         neighbours: neighbours.map(|(previous, next)| Neighbours { previous, next }),
-        program: json.program.as_deref().map(Into::into),
+        program: json.program.as_deref().map(|program| shortened(program).into()),
         command_hash: json.command_hash.as_deref().and_then(|text| CommandHash::parse(text).ok()),
         report: json.report.as_ref().and_then(report_from_json),
     })

@@ -7,6 +7,7 @@ use std::time::Duration;
 use strum::{IntoStaticStr, VariantArray};
 
 use super::transport::GivenUp;
+use crate::ids::shortened;
 use crate::named::Named as _;
 
 /// The kinds of call to the API server, for logs and metrics.
@@ -243,7 +244,7 @@ impl ApiFault {
         Self {
             operation,
             code: ApiCode::of_status(status.code, &status.message),
-            message: if status.message.is_empty() { status.reason.clone() } else { status.message.clone() },
+            message: shortened(if status.message.is_empty() { &status.reason } else { &status.message }).into(),
             retry_after: retry_after.map(|seconds| Duration::from_secs(seconds.into())),
             answered: true,
             is_missing: status.reason == "NotFound" && status.details.as_ref().is_some_and(|it| !it.name.is_empty()),

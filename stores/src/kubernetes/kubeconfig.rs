@@ -1,5 +1,6 @@
 //! Reads a kubeconfig. Refuses what this program does not support.
 
+use std::fs::Metadata;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -15,6 +16,9 @@ use super::token::{Token, inline_token};
 use crate::crypto;
 use crate::files::{self, FileFault, FilePosition};
 use crate::pem::{self, PairFault};
+
+/// A cluster with its certificates takes about 6 KiB, and an administrator's file can have hundreds.
+const KUBECONFIG_BYTES_MAX: u64 = 16 << 20;
 
 const CERTIFICATE: &str = "client-certificate";
 const KEY: &str = "client-key";
@@ -139,8 +143,12 @@ fn is_list(path: &Path) -> bool {
 }
 
 fn parse(path: &Path) -> Result<Kubeconfig, FileFault> {
+    let size = path.metadata().ok().filter(Metadata::is_file).map_or(0, |file| file.len());
+    if size > KUBECONFIG_BYTES_MAX {
+        return Err(FileFault::whole("is larger than 16 MiB; give a file with only the context that is needed"));
+    }
     // The library resolves relative paths and decodes UTF-16. But it would read a pipe twice, and a device for ever.
-    let parsed = if path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0) {
+    let parsed = if size > 0 {
         Kubeconfig::read_from(path)
     } else {
         Kubeconfig::from_yaml(&String::from_utf8_lossy(&files::read(path)?))

@@ -3,6 +3,7 @@
 //! A deletion removes the annotation and keeps the object, so that no right to delete Leases is needed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kube::ResourceExt as _;
@@ -12,7 +13,9 @@ use serde_json::json;
 use super::api::Leases;
 use super::error::{LeaseError, LeaseUser};
 use super::{LeaseConfig, lease_resource};
-use crate::contract::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError};
+use crate::contract::{
+    ConditionalWrite, NAMES_LISTED_MAX, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError,
+};
 use crate::election::{Holder, RecordSpec};
 use crate::ids::{Revision, Uid};
 use crate::kubernetes::ATTEMPT_TIMEOUT;
@@ -54,6 +57,11 @@ impl Records for RecordLeases {
 
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>> {
         self.call(None, list(&self.leases))
+    }
+
+    /// Only the annotation tells a job from one that was deleted, so the API server has to send it.
+    fn names(&self) -> StoreCall<'_, Vec<JobName>> {
+        self.call(None, collect(&self.leases, NAMES_LISTED_MAX, |(name, _)| name))
     }
 
     fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
@@ -166,7 +174,11 @@ impl Known {
         if self.objects.len() >= RECORDS_LISTED_MAX {
             self.objects.pop_first();
         }
-        self.objects.extend(object.map(|object| (name.clone(), object.clone())));
+        if let Some(mut object) = object.cloned() {
+            // They are most of an object's size, and the API server keeps them if a write has none.
+            object.metadata.managed_fields = None;
+            self.objects.insert(name.clone(), object);
+        }
     }
 
     fn note_run(&mut self, name: &JobName, has_holder: bool) {
@@ -178,12 +190,23 @@ impl Known {
     }
 }
 
-/// The records of the election. Another one can have the same name and another Lease.
 pub(super) async fn list(leases: &Leases) -> Result<Vec<NamedRecord>, LeaseError> {
+    collect(leases, RECORDS_LISTED_MAX, |record| record).await
+}
+
+/// A part of each of the election's first `most` records. Another election can have the same name and another Lease.
+///
+/// The request has no limit, because the objects of deleted records would count towards it.
+async fn collect<T: Send>(leases: &Leases, most: usize, part: fn(NamedRecord) -> T) -> Result<Vec<T>, LeaseError> {
     let LeaseConfig { election, name: lease, .. } = &leases.config;
     let params = ListParams::default().labels(&format!("{ELECTION_LABEL}={},{NAME_LABEL}", election.name));
-    let found = leases.list(&params.limit(u32::try_from(RECORDS_LISTED_MAX).unwrap_or(u32::MAX))).await?;
-    Ok(found.iter().filter_map(record_in).filter(|(its, _)| its == lease).map(|(_, record)| record).collect())
+    let mut found = Vec::new();
+    let mut visit = |object: &DynamicObject| {
+        found.extend(record_in(object).filter(|(its, _)| its == lease).map(|(_, record)| part(record)));
+        if found.len() < most { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    };
+    leases.for_each(&params, &mut visit).await?;
+    Ok(found)
 }
 
 /// The record in an object, with the name of the Lease that is the lock of its election.

@@ -6,7 +6,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::failure::{NOT_PRIMARY, PostgresError};
 use super::server_settings::{AS_APPLICATION, COMMIT, LOCK_WAIT};
-use crate::ids::Server;
+use crate::ids::{Server, shortened};
 use crate::time::WallTime;
 use crate::timestamps::wall_time;
 
@@ -19,9 +19,15 @@ pub(super) const SERVER: &str = "WITH s AS MATERIALIZED (SELECT
   pg_postmaster_start_time() AS started, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS clock,
   set_config('lock_timeout', {lock_wait}, true) AS lock_wait,
   CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' THEN set_config('synchronous_commit', {commit}, true) END)";
-pub(super) const ANSWER: &str =
-    "SELECT json_build_object('timeline', s.timeline, 'started', s.started, 'row', found.row)::text
-  FROM s LEFT JOIN found ON true";
+/// A column can have a gigabyte, and the library reads a whole row into memory. So the server limits a row of more than
+/// 64 KiB, which is eight times the largest that Bellwether writes. Its holder is cut to a length that no sidecar's has, and
+/// a `record` of that size becomes [`TOO_LARGE`], which no format accepts. The row still counts, and the others can be read.
+pub(super) const ANSWER: &str = "SELECT json_build_object('timeline', s.timeline, 'started', s.started, 'row',
+  CASE WHEN octet_length(found.row::text) <= 65536 OR json_typeof(found.row::json) <> 'object' THEN found.row::json
+  ELSE (found.row::jsonb || jsonb_build_object('holder', left(found.row->>'holder', 4096), 'record',
+    CASE WHEN octet_length(found.row->>'record') > 65536 THEN '\"too large\"' ELSE found.row::jsonb->'record' END))::json END
+  )::text FROM s LEFT JOIN found ON true";
+pub(super) const TOO_LARGE: &str = "too large";
 
 /// What a primary has answered.
 pub(super) struct Answer<R> {
@@ -63,6 +69,8 @@ pub(super) fn server_in(rows: &[String]) -> Result<Server, PostgresError> {
 }
 
 pub(super) fn unreadable(error: &serde_json::Error) -> PostgresError {
+    // The error quotes the value.
+    let error = shortened(&error.to_string()).into_owned();
     PostgresError::refused(format!(
         "a row of the table bellwether cannot be read ({error}); if it was edited, delete it"
     ))

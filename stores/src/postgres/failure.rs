@@ -8,6 +8,7 @@ use rustls::{AlertDescription, CertificateError};
 
 use crate::contract::StoreError;
 use crate::election::RecordError;
+use crate::ids::shortened;
 use crate::input::HumanDuration;
 use crate::locks::Failure;
 
@@ -139,6 +140,8 @@ impl PostgresError {
             _ if is_in(&["0A", "22", "23", "42"]) => (Person, ""),
             _ => (Time, ""),
         };
+        // The server may quote a value.
+        let text = shortened(text);
         let message = if fix.is_empty() { format!("{text} (SQLSTATE {code})") } else { format!("{text}; {fix}") };
         Self { remedy, message, code: code.to_owned() }
     }

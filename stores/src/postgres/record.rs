@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::answer::unreadable;
+use super::answer::{TOO_LARGE, unreadable};
 use super::failure::PostgresError;
 use super::rows::Row;
 use crate::election::{
@@ -82,6 +82,12 @@ pub(super) fn read_record(row: &Row) -> Result<SharedRecord, PostgresError> {
     if let Some(version) = row.record["version"].as_u64().filter(|version| *version > VERSION) {
         let why = format!("the election's row has the format {version} of a newer Bellwether; update this one");
         return Err(PostgresError::refused(why));
+    }
+    if row.record == TOO_LARGE {
+        return Err(PostgresError::refused(
+            "the record in the election's row is larger than 64 KiB, so Bellwether did not write it; stop the program that \
+             did, wait until no sidecar leads, then delete the row",
+        ));
     }
     let json: RecordJson = serde_json::from_str(&row.record.to_string()).map_err(|error| unreadable(&error))?;
     let term = json.term_holder.zip(row.epoch).zip(row.term).map(|((holder, epoch), term)| {

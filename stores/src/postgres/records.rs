@@ -41,6 +41,12 @@ impl Records for RecordRows {
         Box::pin(async move { Ok(self.0.jobs(ATTEMPT_TIMEOUT).await?.iter().filter_map(named).collect()) })
     }
 
+    fn names(&self) -> StoreCall<'_, Vec<JobName>> {
+        Box::pin(async move {
+            Ok(self.0.job_names(ATTEMPT_TIMEOUT).await?.iter().filter_map(|name| JobName::parse(name).ok()).collect())
+        })
+    }
+
     fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
         Box::pin(async move {
             let (Unchanged { server, version }, record) = (write.unchanged.clone(), write.content.clone());

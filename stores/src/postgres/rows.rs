@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::answer::{Answer, server};
 use super::failure::{PostgresError, TABLE};
 use super::link::Link;
 use super::statement::{Expected, IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement, texts};
-use crate::contract::{RECORDS_LISTED_MAX, SurveyScope};
+use crate::contract::{NAMES_LISTED_MAX, RECORDS_LISTED_MAX, SurveyScope};
 use crate::election::NotedTerm;
 use crate::ids::{Revision, Server, Uid};
 use crate::records::Version;
@@ -93,7 +94,11 @@ impl Rows {
         Ok(Answer { server, row: rows.pop() })
     }
 
-    async fn select(&self, select: &str, timeout: Duration) -> Result<(Server, Vec<Row>), PostgresError> {
+    async fn select<R: DeserializeOwned + Send>(
+        &self,
+        select: &str,
+        timeout: Duration,
+    ) -> Result<(Server, Vec<R>), PostgresError> {
         Statement::new(NO_PART, String::new(), select, Vec::new()).run(&self.link, Server::ONLY, timeout).await
     }
 
@@ -198,16 +203,23 @@ impl Rows {
              AND (election = $2 OR {all_elections}) AND election NOT LIKE '%/%'
              ORDER BY namespace, election, job LIMIT {most}"
         );
-        let (server, mut rows) = self.select(&select, timeout).await?;
+        let (server, mut rows) = self.select::<Row>(&select, timeout).await?;
         rows.sort_by(|one, other| (&one.namespace, &one.election).cmp(&(&other.namespace, &other.election)));
         Ok((server, rows))
     }
 
     pub(super) async fn jobs(&self, timeout: Duration) -> Result<Vec<Row>, PostgresError> {
-        let select = format!(
-            "SELECT to_json(r) AS row FROM {TABLE} r WHERE namespace = $1 AND election = $2 AND job <> ''
-             ORDER BY job LIMIT {RECORDS_LISTED_MAX}"
-        );
-        Ok(self.select(&select, timeout).await?.1)
+        Ok(self.select(&select_jobs("r", RECORDS_LISTED_MAX), timeout).await?.1)
     }
+
+    pub(super) async fn job_names(&self, timeout: Duration) -> Result<Vec<String>, PostgresError> {
+        Ok(self.select(&select_jobs("job", NAMES_LISTED_MAX), timeout).await?.1)
+    }
+}
+
+fn select_jobs(value: &str, most: usize) -> String {
+    format!(
+        "SELECT to_json({value}) AS row FROM {TABLE} r WHERE namespace = $1 AND election = $2 AND job <> ''
+         ORDER BY job LIMIT {most}"
+    )
 }

@@ -61,7 +61,8 @@ impl Statement {
     }
 
     pub(super) fn with_nulls(part: &'static str, job: String, found: &str, values: Vec<Option<String>>) -> Self {
-        Self { part, job, queries: format!("found AS ({found})"), values, waits_briefly: false }
+        // The answer uses each row twice, and would compute it twice.
+        Self { part, job, queries: format!("found AS MATERIALIZED ({found})"), values, waits_briefly: false }
     }
 
     /// It waits for a locked row only for the [`BRIEF_WAIT`].

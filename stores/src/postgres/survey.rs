@@ -12,6 +12,7 @@ use super::records::named;
 use super::rows::{Row, Rows};
 use super::search::COMPARISON_TIMEOUT;
 use crate::contract::{ElectionName, ElectionState, LockState, StoreCall, StoreError, Survey, SurveyScope, Surveyor};
+use crate::ids::shortened;
 
 /// The longest list of elections with nine jobs each. They take a few megabytes.
 const ROWS_MAX: usize = 10_000;
@@ -74,7 +75,8 @@ async fn survey(rows: &Rows, scope: SurveyScope, timeout: Duration) -> Result<Su
         }
     };
     let elections = rows.chunk_by(|one, next| (&one.namespace, &one.election) == (&next.namespace, &next.election));
-    let name_of = |row: &Row| ElectionName { namespace: row.namespace.clone(), name: row.election.clone() };
+    let name_of =
+        |row: &Row| ElectionName { namespace: shortened(&row.namespace).into(), name: shortened(&row.election).into() };
     let mut elections: Vec<_> = elections.map(|rows| election(name_of(&rows[0]), rows)).collect();
     if scope == SurveyScope::Election && elections.is_empty() {
         elections.push(election(database.election.clone(), &[]));

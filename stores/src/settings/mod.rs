@@ -2,7 +2,8 @@
 
 mod inherited;
 
-use std::io::ErrorKind;
+use std::fs::File;
+use std::io::{self, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -251,7 +252,9 @@ impl LockFlags {
 
 /// If the file exists but cannot be read, that is a fault: a guess could put two replicas into two elections.
 fn default_namespace(flag: &Setting, file: &Path, faults: &mut Faults) -> Option<String> {
-    let why = match std::fs::read_to_string(file) {
+    // A namespace has at most 63 bytes, so this is enough to refuse a longer text.
+    const BYTES_MAX: u64 = 256;
+    let why = match File::open(file).and_then(|file| io::read_to_string(file.take(BYTES_MAX))) {
         Ok(text) => match check_namespace(text.trim()) {
             Ok(()) => return Some(text.trim().to_owned()),
             Err(why) => format!("{:?}, its default from the service account, {why}", text.trim()),

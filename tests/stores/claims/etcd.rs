@@ -1,10 +1,12 @@
 //! What only etcd has: several endpoints, and reads that can be stale.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, ensure};
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive};
-use bellwether_core::locks::{Answer, Operation, SessionId};
+use bellwether_core::locks::{Answer, Call, Operation, SessionId, Subject};
 use support::Proxy;
-use support::etcd::{EtcdOptions, EtcdServer};
+use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};
 
 use super::{Client, slot};
 
@@ -21,6 +23,24 @@ async fn a_session_in_etcd_is_renewed_through_any_endpoint_that_answers() -> Res
         ensure!(matches!(client.call(operation).await?, Answer::Alive(_)));
     }
     client.call(Operation::ListOwn(SessionId(1))).await.context("other calls stay with a silent endpoint").map(drop)
+}
+
+/// The third member is not listed, so only another request to the follower gets through before etcd's own timeout.
+#[tokio::test]
+async fn a_renewal_that_a_member_has_forwarded_to_a_paused_leader_is_sent_to_it_again() -> Result<()> {
+    let etcd = EtcdCluster::start(EtcdOptions { members: 3, ..EtcdOptions::default() }).await?;
+    let leader = etcd.wait_for_leader().await?;
+    let endpoints = format!("{},{}", etcd.endpoint((leader + 1) % 3), etcd.endpoint(leader));
+    let client = Client::with(&["--etcd-endpoints", &endpoints], "test", 1).await?;
+    etcd.freeze(leader)?;
+    let operation = Operation::Expiry(KeepAlive(SessionId(1)));
+    let call = Call { subject: Subject::Session, server: client.server, operation };
+    support::eventually("a renewal", async || {
+        let result = client.claims.call(call.clone(), Duration::from_secs(2)).await;
+        ensure!(!format!("{result:?}").contains("request timed out"), "{result:?}");
+        Ok(matches!(result, Ok(Answer::Alive(_))))
+    })
+    .await
 }
 
 #[tokio::test]

@@ -18,6 +18,15 @@ pub fn behind_proxy(options: SidecarOptions) -> Result<(SidecarOptions, Proxy)> 
     Ok((options.with(&["--heartbeat-port", &port.to_string(), "--advertise", &host.to_string()]), proxy))
 }
 
+/// The same for the default deputy. Each sidecar is on a node of its own.
+pub fn as_in_a_pod(options: SidecarOptions) -> Result<(SidecarOptions, Proxy)> {
+    let port = free_loopback_address()?;
+    let proxy = Proxy::start_on(SocketAddr::from((OTHER_LOOPBACK, port.port())), port)?;
+    let options = options.with(&["--heartbeat-port", &port.to_string()]);
+    let options = options.with_env("BELLWETHER_POD_IP", &OTHER_LOOPBACK.to_string());
+    Ok((options.with_env("BELLWETHER_NODE_IP", &format!("2001:db8::{:x}", port.port())), proxy))
+}
+
 /// The deputy of this sidecar, if it leads and has one.
 pub fn deputy_of(leader: &Sidecar) -> Result<Option<String>> {
     let status = leader.request("GET", "/status?valid_for=0s", &[])?.json();

@@ -18,6 +18,7 @@ mod background;
 pub mod certificates;
 pub mod check;
 pub mod cluster;
+pub mod crowd;
 pub mod etcd;
 mod figure;
 pub mod group;

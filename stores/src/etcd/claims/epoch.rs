@@ -38,7 +38,7 @@ pub(super) async fn raise(link: &Session, lock: &LockKeyName, own: Epoch) -> Res
         let write = Txn::new().when([unchanged]).and_then([TxnOp::put(key.as_str(), epoch_json(own), None)]);
         match client.clone().txn(write).await.map_err(|error| from_client_error(&error)) {
             Err(error) if error.kind == CallErrorKind::PermissionDenied => {
-                let why = format!("etcd refuses; grant the user of --etcd-user read and write on {}", shell_word(&key));
+                let why = format!("etcd refuses; grant the etcd user read and write on {}", shell_word(&key));
                 return Ok(Err(Failure::Refused(why.into())));
             }
             Ok(done) if !done.succeeded() => return Ok(Err(changed_meanwhile())),

@@ -11,18 +11,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bellwether_core::response_time::response_limit;
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt as _, StreamExt as _};
 
 use self::keys::ClaimKeys;
 use self::layouts::OtherLayout;
 use self::sessions::Opening;
-use super::channel::with_redials;
 use super::cluster::Cluster;
 use super::confirm::{ReadPath, confirm};
-use super::error::store_error;
-use super::pool::{Endpoints, Pool};
+use super::error::{Failures, call_error};
+use super::pool::{Endpoints, Pool, ReadPolicy};
 use super::session::Session;
 use crate::claim_access::{ClaimAccess, WithExpiry};
 use crate::contract::{Answers, ClaimsUser, Releases};
@@ -37,11 +35,9 @@ use crate::rotation::Rotation;
 /// One request costs etcd more than one write in it. This is far below its default `--max-txn-ops` of 128.
 const WRITES_TOGETHER_MAX: usize = 16;
 
-/// A healthy etcd renews a lease in far less time, so at rest only one endpoint is asked.
+/// A healthy etcd renews a lease in far less time, so at rest only one endpoint is asked. A paused leader of etcd also
+/// silences the members that have forwarded a call to it, and a holder cannot wait for one timeout after another.
 const HEDGE_DELAY: Duration = Duration::from_millis(500);
-/// How often each other endpoint is asked, with at most that delay in between. An election in etcd takes up to 2 s, and a
-/// call that comes earlier may be forwarded to the former leader.
-const HEDGES: u32 = 4;
 
 /// What a working endpoint has answered, or why the call cannot succeed now.
 type Outcome = Result<Answer, Failure>;
@@ -143,64 +139,31 @@ impl EtcdClaims {
         let known = known.map_err(|error| error.during(&self.rotation))?;
         let granted_in = OnceLock::new();
         let send = |link| self.send(link, &known, operations, &granted_in);
-        let call = || known.in_use().call(timeout, send);
-        let call = async { if self.user == ClaimsUser::Reader { with_redials(call).await } else { call().await } };
-        let result = tokio::select! {
-            result = call => result,
-            Some((place, answer)) = self.renew_elsewhere(&known, operations, timeout) => {
-                self.for_session.change_to_other(&known, place);
-                self.for_names.change_to_other(&known, place);
-                return Ok(vec![answer]);
+        let is_renewal = matches!(operations[0], Operation::Expiry(KeepAlive(_) | Confirm(_)));
+        let result = if is_renewal || self.user == ClaimsUser::Reader {
+            let (hedge_delay, limit) = (HEDGE_DELAY.min(timeout / 2), response_limit(timeout));
+            let policy = ReadPolicy { hedge_delay, attempt_timeout: timeout, limit, fails_fast: is_renewal };
+            pool.read(&known, policy, send).await
+        } else {
+            let result = known.in_use().call(timeout, send).await;
+            if let Err(error) = &result
+                && error.kind != CallErrorKind::LeaseNotFound
+            {
+                pool.handle_failure(&known, error).await;
             }
+            result.map_err(|error| Failures::at(known.in_use().url(), error))
         };
-        match result {
+        // Names follow the session, but not the reverse: a flood of them must not move it.
+        self.for_names.follow_from(&known, pool);
+        match result.map_err(|failures| (failures.first().kind, failures.about(&self.keys.prefix))) {
             Ok(outcome) => {
                 self.rotation.on_accepted();
                 outcome
             }
-            Err(error) if error.kind == CallErrorKind::LeaseNotFound => Ok(vec![Answer::Conflict; operations.len()]),
-            Err(error) => {
-                pool.handle_failure(&known, &error).await;
-                // Names follow the session, but not the reverse: a flood of them must not move it.
-                self.for_names.leave(&known, &error);
-                let failure = store_error(&known.with_url(&error), &self.keys.prefix);
-                Err(if error.kind == CallErrorKind::Unauthenticated { failure.during(&self.rotation) } else { failure }
-                    .into())
-            }
+            Err((CallErrorKind::LeaseNotFound, _)) => Ok(vec![Answer::Conflict; operations.len()]),
+            Err((CallErrorKind::Unauthenticated, failure)) => Err(failure.during(&self.rotation).into()),
+            Err((_, failure)) => Err(failure.into()),
         }
-    }
-
-    /// Sends a renewal that takes long to the other endpoints too. A paused leader of etcd also silences the members that
-    /// have forwarded a call to it, and the right of a command does not last for one timeout after another.
-    ///
-    /// Only a success counts, because an endpoint may belong to another etcd. It comes with the place of its endpoint.
-    async fn renew_elsewhere(
-        &self,
-        known: &Endpoints,
-        operations: &[WithExpiry],
-        timeout: Duration,
-    ) -> Option<(usize, Answer)> {
-        let Operation::Expiry(KeepAlive(_) | Confirm(_)) = operations[0] else { return None };
-        let (first, granted_in) = (HEDGE_DELAY.min(timeout / 2), OnceLock::new());
-        let step = HEDGE_DELAY.min(timeout.saturating_sub(first) / HEDGES);
-        // An etcd that is slow throughout would only get more load.
-        tokio::time::sleep(first.max(known.in_use().response_time().expected_max())).await;
-        let send = |link| self.send(link, known, operations, &granted_in);
-        let attempts = known.others().enumerate().flat_map(|other| (0..HEDGES).map(move |round| (other, round)));
-        let attempts = attempts.map(|((place, endpoint), round)| {
-            async move {
-                tokio::time::sleep(step * round).await;
-                (place, endpoint.call_within(timeout, response_limit(timeout), send).await)
-            }
-            .boxed()
-        });
-        let mut attempts: FuturesUnordered<_> = attempts.collect();
-        while let Some((place, result)) = attempts.next().await {
-            if let Some(answer @ Answer::Alive(_)) = result.ok().and_then(|outcome| outcome.ok()?.pop()) {
-                return Some((place, answer));
-            }
-        }
-        None
     }
 
     async fn send(
@@ -241,6 +204,11 @@ impl EtcdClaims {
             Operation::Expiry(Confirm(id)) => sessions::confirm(link, keys, *id).await.map(Ok),
             Operation::Peer(never) | Operation::Failover(never) => match *never {},
         };
-        Ok(outcome?.map(|answer| vec![answer]))
+        let outcome = outcome?;
+        // Only a renewal that has gone to another endpoint can get here, and that endpoint may belong to another etcd.
+        if matches!(outcome, Ok(Answer::Conflict)) && !known.in_use().is_source_of(link) {
+            return Err(call_error(CallErrorKind::Unavailable, "this endpoint does not know the session"));
+        }
+        Ok(outcome.map(|answer| vec![answer]))
     }
 }

@@ -50,7 +50,7 @@ impl Opening<'_> {
     /// The checks run beside the grant, so they cost no round trip. They come before the key, because a queue would take
     /// a key of the other layout for a candidate.
     async fn open_checked(&self, link: &Session, known: &Endpoints) -> Result<Outcome, CallError> {
-        known.prepare_others();
+        known.prepare();
         let grant = async { self.grant(link, read_key(link, self.keys, self.id, ReadPath::ReadIndex).await?.0).await };
         let version = OptionFuture::from(self.unchecked.map(|_| check_version(known.in_use())));
         let (server, layout, granted_in, _) = tokio::join!(check_server(link), self.wrong_layout(link), grant, version);
@@ -59,10 +59,10 @@ impl Opening<'_> {
             return Ok(Err(Failure::Refused(why.into())));
         }
         let answer = self.write_key(link, granted_in?).await?;
-        // The id is random, so the new key serves as the mark.
+        // The session's lease has a random id, so it serves for the comparison.
         if answer != Answer::Conflict
             && !Sabotage::NoStoreCheck.is_on()
-            && let Some(foreign) = foreign_endpoint(known, &self.keys.session(self.id)).await?
+            && let Some(foreign) = foreign_endpoint(known, LeaseId(self.id.0)).await?
         {
             return Ok(Err(Failure::Refused(two_stores(known, foreign, "a lock could have a holder in each").into())));
         }

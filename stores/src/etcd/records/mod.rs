@@ -2,19 +2,20 @@
 
 mod layouts;
 
+use bellwether_core::response_time::response_limit;
 use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
 
 use self::layouts::{LayoutCheck, check_layout};
 use super::cluster::Cluster;
 use super::confirm::{ReadPath, confirm};
-use super::error::{from_client_error, store_error};
+use super::error::{Failures, from_client_error, store_error};
 use super::keys::header;
-use super::one_store::{foreign_endpoint, two_stores, write_mark};
-use super::pool::{ATTEMPT_TIMEOUT, Endpoints, Pool, call_at};
+use super::one_store::{foreign_endpoint, grant_lease, two_stores};
+use super::pool::{ATTEMPT_TIMEOUT, Endpoints, Pool, ReadPolicy, call_at};
 use super::probe::check_version;
 use super::session::Session;
 use crate::contract::{
-    ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError, WritePurpose,
+    ConditionalWrite, NAMES_LISTED_MAX, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError, WritePurpose,
 };
 use crate::election::etcd::CallError;
 use crate::ids::Revision;
@@ -56,6 +57,15 @@ impl Records for RecordKeys {
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>> {
         Box::pin(self.call(move |session| async move {
             list(session.client().await?, &self.prefix).await.map_err(|error| from_client_error(&error))
+        }))
+    }
+
+    fn names(&self) -> StoreCall<'_, Vec<JobName>> {
+        Box::pin(self.call(move |session| async move {
+            let options = first_keys(NAMES_LISTED_MAX).with_keys_only();
+            let found = session.client().await?.get(self.prefix.as_str(), Some(options)).await;
+            let found = found.map_err(|error| from_client_error(&error))?;
+            Ok(found.kvs().iter().filter_map(|kv| name_in(kv, &self.prefix)).collect())
         }))
     }
 
@@ -111,11 +121,11 @@ impl RecordKeys {
     }
 
     async fn check_one_store(&self, known: &Endpoints) -> Result<(), StoreError> {
-        if known.others().len() == 0 {
+        if known.all.len() == 1 {
             return Ok(());
         }
-        known.prepare_others();
-        let found = async { foreign_endpoint(known, &write_mark(known.in_use(), &self.prefix).await?).await }.await;
+        known.prepare();
+        let found = async { foreign_endpoint(known, grant_lease(known.in_use()).await?).await }.await;
         let Some(foreign) = self.check_result(known, found).await? else { return Ok(()) };
         Err(StoreError::Refused(two_stores(known, foreign, "the job would run once in each")))
     }
@@ -137,21 +147,15 @@ impl RecordKeys {
         format!("{}{name}", self.prefix)
     }
 
-    /// Makes a call that changes nothing, to one endpoint after another until one answers.
+    /// Makes a call that changes nothing.
     async fn call<T, Answer>(&self, call: impl Fn(Session) -> Answer) -> Result<T, StoreError>
     where
         Answer: Future<Output = Result<T, CallError>>,
     {
-        // One attempt more than there are endpoints: the first one fails if its connection or its files are outdated.
-        let mut last = None;
-        for _ in 0..=self.pool.size() {
-            let known = self.pool.endpoints().await?;
-            match self.check_result(&known, known.in_use().call(ATTEMPT_TIMEOUT, &call).await).await {
-                Ok(answer) => return Ok(answer),
-                Err(fault) => last = Some(fault),
-            }
-        }
-        Err(last.expect("there was an attempt"))
+        // The first call of a process also connects and logs in.
+        let policy = ReadPolicy::within(response_limit(ATTEMPT_TIMEOUT) * 2);
+        let result = self.pool.read(&self.pool.endpoints().await?, policy, call).await;
+        result.map_err(|failures| failures.about(&self.prefix))
     }
 
     /// After a failure, the next call goes to the next endpoint.
@@ -159,14 +163,21 @@ impl RecordKeys {
         if let Err(error) = &result {
             self.pool.handle_failure(known, error).await;
         }
-        result.map_err(|error| store_error(&known.with_url(&error), &self.prefix))
+        result.map_err(|error| Failures::at(known.in_use().url(), error).about(&self.prefix))
     }
 }
 
 pub(super) async fn list(mut client: Client, prefix: &str) -> Result<Vec<NamedRecord>, etcd_client::Error> {
-    let options = GetOptions::new().with_prefix().with_limit(i64::try_from(RECORDS_LISTED_MAX).unwrap_or(i64::MAX));
-    let named = |kv: &KeyValue| Some((JobName::parse(kv.key_str().ok()?.strip_prefix(prefix)?).ok()?, stored(kv)));
-    Ok(client.get(prefix, Some(options)).await?.kvs().iter().filter_map(named).collect())
+    let found = client.get(prefix, Some(first_keys(RECORDS_LISTED_MAX))).await?;
+    Ok(found.kvs().iter().filter_map(|kv| Some((name_in(kv, prefix)?, stored(kv)))).collect())
+}
+
+fn first_keys(most: usize) -> GetOptions {
+    GetOptions::new().with_prefix().with_limit(i64::try_from(most).unwrap_or(i64::MAX))
+}
+
+fn name_in(kv: &KeyValue, prefix: &str) -> Option<JobName> {
+    JobName::parse(kv.key_str().ok()?.strip_prefix(prefix)?).ok()
 }
 
 fn stored(kv: &KeyValue) -> Stored<Vec<u8>> {

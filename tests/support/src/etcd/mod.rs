@@ -26,7 +26,7 @@ mod single;
 mod store;
 
 pub use key_timeline::{KeyChange, KeyTimeline};
-pub use options::{ClientTls, EtcdOptions, ProxiedPeer, etcd_binary};
+pub use options::{ClientTls, EtcdOptions, ProxiedPeer, Tokens, etcd_binary};
 pub use single::EtcdServer;
 
 /// How long the first check whether a member answers may take. etcd drops some of the reads that arrive before its members
@@ -131,6 +131,7 @@ impl EtcdCluster {
             alone.advertised = Some(DEFAULT_PEER_URL.to_owned());
         }
         let cluster = Self { options, binary, members, authority, root: None, directory };
+        fs::write(cluster.path("jwt.key"), cluster.directory.path().as_os_str().as_encoded_bytes())?;
         if let Some(authority) = &cluster.authority {
             fs::write(cluster.ca_file(), &authority.cert_pem)?;
             let hosts = cluster.members.iter().map(|member| member.client.ip().to_string());
@@ -328,6 +329,10 @@ impl EtcdCluster {
         let mut add = |flag: &str, value: String| arguments.extend([flag.to_owned(), value]);
         if let Some(ttl) = self.options.auth_token_ttl {
             add("--auth-token-ttl", ttl.as_secs().to_string());
+        }
+        if self.options.tokens == Tokens::Jwt {
+            let ttl = self.options.auth_token_ttl.map_or_default(|ttl| format!(",ttl={}s", ttl.as_secs()));
+            add("--auth-token", format!("jwt,sign-method=HS256,priv-key={}{ttl}", self.path("jwt.key").display()));
         }
         if let Some(bytes) = self.options.quota_bytes {
             add("--quota-backend-bytes", bytes.to_string());

@@ -20,6 +20,16 @@ pub enum ClientTls {
     Mutual,
 }
 
+/// The kind of token that a login gets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Tokens {
+    /// etcd's default. A token expires when it is not used.
+    #[default]
+    Simple,
+    /// A token expires at a fixed time, and with each change of a user or a role.
+    Jwt,
+}
+
 /// The addresses of a member that the other members reach through a proxy.
 #[derive(Clone, Copy, Debug)]
 pub struct ProxiedPeer {
@@ -38,7 +48,8 @@ pub struct EtcdOptions {
     pub election_timeout: Duration,
     /// TLS for clients. Members do not use TLS among themselves.
     pub tls: ClientTls,
-    /// `--auth-token-ttl`, whole seconds.
+    pub tokens: Tokens,
+    /// How long a token lasts, in whole seconds.
     pub auth_token_ttl: Option<Duration>,
     /// `--quota-backend-bytes`
     pub quota_bytes: Option<u64>,
@@ -63,6 +74,7 @@ impl Default for EtcdOptions {
             heartbeat_interval: Duration::from_millis(100),
             election_timeout: Duration::from_secs(1),
             tls: ClientTls::Off,
+            tokens: Tokens::Simple,
             auth_token_ttl: None,
             quota_bytes: None,
             own_id: false,

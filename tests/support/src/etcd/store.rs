@@ -113,6 +113,15 @@ impl EtcdCluster {
         Ok(self.get_kv(key).await?.map(|kv| String::from_utf8_lossy(kv.value()).into_owned()))
     }
 
+    /// Raises or disarms the CORRUPT alarm.
+    pub async fn set_corrupt(&self, is_corrupt: bool) -> Result<()> {
+        let mut operator = self.client(0).await?;
+        let mut of_member = etcd_client::AlarmOptions::new();
+        of_member.with_member(operator.status().await?.header().context("an answer without a header")?.member_id());
+        let action = if is_corrupt { etcd_client::AlarmAction::Activate } else { etcd_client::AlarmAction::Deactivate };
+        Ok(operator.alarm(action, etcd_client::AlarmType::Corrupt, Some(of_member)).await.map(drop)?)
+    }
+
     /// A key with its revisions and lease.
     pub async fn get_kv(&self, key: &str) -> Result<Option<etcd_client::KeyValue>> {
         Ok(self.any_client().await?.get(key, None).await?.take_kvs().into_iter().next())

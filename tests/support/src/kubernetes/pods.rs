@@ -21,6 +21,8 @@ pub struct PodOptions {
     /// Its init containers that continue to run next to the other containers.
     pub native_sidecars: Vec<String>,
     pub containers: Vec<&'static str>,
+    /// The port that each container declares.
+    pub port: Option<u16>,
 }
 
 impl PodOptions {
@@ -34,6 +36,7 @@ impl PodOptions {
             annotations: BTreeMap::new(),
             native_sidecars: Vec::new(),
             containers: vec!["app"],
+            port: None,
         }
     }
 
@@ -63,6 +66,7 @@ impl PodOptions {
             json!({
                 "name": name,
                 "image": "app:1",
+                "ports": self.port.map(|port| [json!({"containerPort": port})]),
                 "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
             })
         };

@@ -52,6 +52,14 @@ impl Lab {
         Ok(lab)
     }
 
+    /// Adds a default route that leads nowhere. An API server does not start without one.
+    ///
+    /// # Errors
+    /// When `ip` fails.
+    pub fn add_default_route(&self) -> Result<()> {
+        self.batch(&format!("route add default dev {BRIDGE}\n"))
+    }
+
     /// The test's own address in the lab. A [`Proxy`](crate::Proxy) for hosts listens there. For the firewalls of hosts
     /// it is no host's address.
     #[must_use]

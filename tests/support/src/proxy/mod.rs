@@ -98,6 +98,11 @@ impl Proxy {
         self.address
     }
 
+    /// The server for new connections.
+    pub fn server(&self) -> SocketAddr {
+        self.state.borrow().server
+    }
+
     /// How many connections it has accepted, refused ones included.
     pub fn accepted(&self) -> usize {
         self.accepted.load(Ordering::Relaxed)

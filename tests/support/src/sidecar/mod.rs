@@ -18,6 +18,7 @@ use crate::ports::free_loopback_address;
 use crate::process::Process;
 use crate::{Wait, secrets, wait_for, wait_for_some};
 
+pub mod memory;
 mod options;
 mod store;
 mod worker;
