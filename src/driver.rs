@@ -137,6 +137,7 @@ impl Election {
         let is_new = self.view.borrow().version != self.candidate.view().version;
         let view = is_new.then(|| Arc::new(self.candidate.view().clone()))?;
         self.view.send_replace(Arc::clone(&view));
+        self.lock.on_view(&view);
         Some(view)
     }
 

@@ -3,14 +3,19 @@
 //! A connection is *detached* while hyper does not serve it, for example during a long poll (see `detached.rs`).
 
 use std::convert::Infallible;
-use std::future::{Pending, pending};
+use std::future::{Pending, pending, poll_fn};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
 
 use axum::Extension;
+use axum::body::Body;
+use axum::http::Response;
+use futures_util::FutureExt as _;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant as TimerInstant;
 
-use super::detached::{Detached, Resumed};
+use super::detached::{Detached, Resumed, WaitingTake};
 use super::limits::Limits;
 use super::listener::Peer;
 use super::push_slots::PushSlot;
@@ -19,6 +24,10 @@ use super::snapshot::Leading;
 use super::valid_responses::{ResponseGuard, ValidResponses};
 use crate::ids::Term;
 use crate::time::Instant;
+
+/// So many connections of a listener keep HTTP's buffers of about 20 KiB between their requests. That spares each poll
+/// their allocation. With more connections, each gives them back after its answer, and while it waits for the store.
+const BUFFERED_CONNECTIONS_MAX: usize = 64;
 
 /// The state of one connection. Its socket, its request handler, its time limit and the accept loop share it.
 #[derive(Debug)]
@@ -39,6 +48,12 @@ struct ConnectionProgress {
     open: usize,
     /// The guards of complete responses that hyper has, but may not have written to the socket yet.
     unsent: Vec<ResponseGuard>,
+    /// The permit of a list that hyper has not taken completely yet.
+    unsent_list: Option<OwnedSemaphorePermit>,
+    /// Whether the socket has refused a write since hyper's buffer was last empty.
+    is_blocked: bool,
+    /// Wakes the next response when that buffer is empty.
+    next_response: Option<Waker>,
     /// The term of the oldest unsent response that says that this sidecar leads.
     leading_term: Option<Term>,
     /// The long poll, event stream or idle wait that is about to take the connection over from hyper.
@@ -54,7 +69,7 @@ struct ConnectionProgress {
 #[derive(Debug)]
 enum Budget {
     /// The listener's limit for connections that serve plain requests.
-    Ordinary { _slot: OrdinarySlot },
+    Ordinary { slot: OrdinarySlot, waits_for_store: bool },
     /// The process-wide limit for event streams and long polls.
     Push { _slot: PushSlot },
 }
@@ -73,8 +88,13 @@ impl OrdinaryConnections {
         OrdinarySlot(self.clone())
     }
 
-    pub(super) fn count(&self) -> usize {
+    fn count(&self) -> usize {
         self.0.load(Ordering::Relaxed)
+    }
+
+    /// Whether they are too many to keep HTTP's buffers.
+    pub(super) fn are_crowded(&self) -> bool {
+        self.count() > BUFFERED_CONNECTIONS_MAX
     }
 }
 
@@ -103,10 +123,13 @@ impl Connection {
             last_request: now,
             open: 0,
             unsent: Vec::new(),
+            unsent_list: None,
+            is_blocked: false,
+            next_response: None,
             leading_term: None,
             detached: None,
             can_detach: false,
-            budget: Budget::Ordinary { _slot: slot },
+            budget: Budget::Ordinary { slot, waits_for_store: false },
             resumed: None,
         };
         Arc::new(Self { peer, shared, limits, progress: Mutex::new(progress) })
@@ -125,7 +148,9 @@ impl Connection {
     pub(super) fn closing_order(&self) -> Option<(bool, TimerInstant)> {
         let progress = self.progress();
         match progress.budget {
-            Budget::Ordinary { .. } => Some((progress.open > 0, progress.last_request)),
+            Budget::Ordinary { waits_for_store, .. } => {
+                Some((waits_for_store || progress.open > 0, progress.last_request))
+            }
             Budget::Push { .. } => None,
         }
     }
@@ -185,6 +210,14 @@ impl Connection {
         self.progress().budget = Budget::Push { _slot: slot };
     }
 
+    /// The same for a connection that stays an ordinary one, and must not count as idle.
+    pub(super) fn on_wait_for_store(&self) {
+        self.flushed();
+        if let Budget::Ordinary { waits_for_store, .. } = &mut self.progress().budget {
+            *waits_for_store = true;
+        }
+    }
+
     /// Returns a detached connection to hyper, which reads the waiting request again. Returns whether the listener has
     /// room for another ordinary connection. If not, the connection keeps its [`PushSlot`] and must close after the
     /// response, so that it does not push out another connection.
@@ -192,9 +225,13 @@ impl Connection {
         let mut progress = self.progress();
         progress.phase = ConnectionPhase::Head { since: timer_now() };
         progress.resumed = Some(resumed);
+        if let Budget::Ordinary { waits_for_store, .. } = &mut progress.budget {
+            *waits_for_store = false;
+            return true;
+        }
         let has_room = ordinary_connections.count() < self.limits.connections;
         if has_room {
-            progress.budget = Budget::Ordinary { _slot: ordinary_connections.take() };
+            progress.budget = Budget::Ordinary { slot: ordinary_connections.take(), waits_for_store: false };
         }
         has_room
     }
@@ -226,13 +263,27 @@ impl Connection {
         self.progress().leading_term = term;
     }
 
+    /// Call this when the socket has refused a write.
+    pub(super) fn blocked(&self) {
+        self.progress().is_blocked = true;
+    }
+
+    /// Whether this connection has a list to send, while a request for another one would have to wait.
+    pub(super) fn delays_other_lists(&self) -> bool {
+        self.progress().unsent_list.is_some() && self.shared.lists.available_permits() == 0
+    }
+
     /// Call this when hyper has written everything to the socket. Drops the guards of the responses that were sent.
     pub(super) fn flushed(&self) {
         let mut progress = self.progress();
         let sent = std::mem::take(&mut progress.unsent);
+        progress.is_blocked = false;
+        if let Some(next) = progress.next_response.take() {
+            next.wake();
+        }
         progress.can_detach = match progress.detached {
             Some(Detached::Idle) => progress.open == 0,
-            Some(Detached::WaitingPoll(..) | Detached::WaitingTake(..) | Detached::Events(..)) => true,
+            Some(_) => true,
             None => false,
         };
         if progress.open == 0 {
@@ -263,6 +314,24 @@ impl PendingResponse {
         self.connection.peer
     }
 
+    /// Completes when no earlier response waits for room in the socket. hyper would collect any number of responses
+    /// that have no body.
+    pub(super) fn wait_for_room(&self) -> impl Future<Output = ()> {
+        poll_fn(|cx| {
+            let mut progress = self.connection.progress();
+            if !progress.is_blocked {
+                return Poll::Ready(());
+            }
+            progress.next_response = Some(cx.waker().clone());
+            Poll::Pending
+        })
+    }
+
+    /// Keeps the permit of a list until hyper has taken the whole response. Call this just before returning the response.
+    pub(super) fn hold_until_sent(&self, list: OwnedSemaphorePermit) {
+        self.connection.progress().unsent_list = Some(list);
+    }
+
     /// Records that the response says that this candidate leads `term`, and that clients may rely on it until `expiry`.
     /// The response is not sent if the candidate stops leading that term. Call this before returning the response.
     pub(super) fn record_leading(&self, expiry: Instant, term: Term) {
@@ -280,6 +349,18 @@ impl PendingResponse {
         pending()
     }
 
+    /// Waits for a response that may need the store. In a crowd, the connection is detached meanwhile. The response
+    /// must limit its own time, and must not say who leads.
+    pub(super) async fn wait_for_store(&self, mut waiting: WaitingTake) -> Response<Body> {
+        if !matches!(&self.connection.progress().budget, Budget::Ordinary { slot, .. } if slot.0.are_crowded()) {
+            return waiting.response.await;
+        }
+        match (&mut waiting.response).now_or_never() {
+            Some(response) => response,
+            None => match self.detach(Detached::WaitingForStore(waiting)).await {},
+        }
+    }
+
     /// Detaches the connection from hyper once this response has been written, unless the next request comes first.
     pub(super) fn detach_afterwards(&self) {
         self.connection.progress().detached = Some(Detached::Idle);
@@ -290,6 +371,7 @@ impl Drop for PendingResponse {
     fn drop(&mut self) {
         let mut progress = self.connection.progress();
         progress.open -= 1;
+        progress.unsent_list = None;
         progress.unsent.extend(self.guard.take());
     }
 }

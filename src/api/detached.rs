@@ -26,6 +26,8 @@ use super::version::ResponseVersion;
 pub(super) enum Detached {
     /// Nothing does until its next request. It stays an ordinary connection.
     Idle,
+    /// A request waits for the store, for a few seconds at most. It stays an ordinary connection too.
+    WaitingForStore(WaitingTake),
     WaitingPoll(WaitingPoll, PushSlot),
     WaitingTake(WaitingTake, PushSlot),
     Events(Box<Events>, PushSlot),
@@ -60,7 +62,7 @@ pub(super) struct WaitingPoll {
     pub(super) waited: ResumedPoll,
 }
 
-/// A request that waits for a named lock, for a change of its shards, or for the check of a successor.
+/// A request that waits for a named lock, for a change of its shards, for the store, or for the check of a successor.
 pub(super) struct WaitingTake {
     /// The metrics count it under this path.
     pub(super) path: &'static str,

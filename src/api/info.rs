@@ -19,6 +19,8 @@ pub struct SidecarInfo {
     pub is_copy: bool,
     /// The timings.
     pub timings: Timings,
+    /// What the default deputy has given way to.
+    pub why_no_deputy: Option<String>,
     /// The URLs of `--etcd-endpoints`, without credentials.
     pub endpoints: Vec<String>,
     /// `--lock` and the place of its record, unless the lock is in etcd or is a Lease.
@@ -32,13 +34,20 @@ pub struct SidecarInfo {
 impl SidecarInfo {
     /// Takes these parts from the configuration.
     #[must_use]
-    pub fn of(config: &ElectionConfig, http: &HttpConfig, compat: Option<Compat>, is_copy: bool) -> Self {
+    pub fn of(
+        config: &ElectionConfig,
+        http: &HttpConfig,
+        compat: Option<Compat>,
+        is_copy: bool,
+        why_no_deputy: Option<String>,
+    ) -> Self {
         Self {
             identity: config.identity.clone(),
             election: config.name().to_string(),
             part: config.part,
             is_copy,
             timings: config.timings,
+            why_no_deputy,
             endpoints: config.lock().endpoints().iter().map(|url| without_credentials(url)).collect(),
             record: config.lock().record().map(|(lock, place)| (lock, place.to_owned())),
             allow_remote_resign: http.allow_remote_resign,

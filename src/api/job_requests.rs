@@ -33,7 +33,10 @@ pub(super) struct Start {
 impl JobRequests {
     pub(super) fn start(&self, job: &JobName, run: RunId) -> Arc<Start> {
         let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
-        starts.retain(|_, start| start.strong_count() > 0);
+        // A search at each request would cost a crowd more than its calls do.
+        if starts.len() >= 2 * TASKS_MAX {
+            starts.retain(|_, start| start.strong_count() > 0);
+        }
         let known = starts.entry((job.clone(), run)).or_default();
         let start = known.upgrade().unwrap_or_default();
         *known = Arc::downgrade(&start);

@@ -6,6 +6,16 @@ use std::time::Duration;
 /// accepts no smaller limit. Requests to these paths have a few hundred bytes.
 pub const REQUEST_HEAD_BYTES_MAX: usize = 8192;
 
+/// How many lists of jobs, locks or shards the process reads or sends at a time. Further requests for one wait. A list
+/// can have a megabyte, which stays in memory until its client has read it.
+pub(super) const LISTS_MAX: usize = 8;
+/// How long a list may take, with its wait for the others. The limit of a request would close the connection a second
+/// later, without a response.
+pub(super) const LIST_TIME_MAX: Duration = Duration::from_secs(4);
+/// While that many lists are under way, a client that reads nothing of its list for this long is disconnected, so that
+/// it does not keep the others waiting. A lost packet is repeated sooner.
+pub(super) const LIST_STALL_MAX: Duration = Duration::from_millis(500);
+
 /// What one listener allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {

@@ -4,7 +4,6 @@ use std::fmt;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,11 +12,11 @@ use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::{self, SetUsize};
 use nix::unistd::{AccessFlags, access};
 use nix::{libc, setsockopt_impl};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpListener, TcpSocket, UnixListener, UnixStream};
 
 use super::config::HttpListen;
 use super::error::HttpError;
+use super::socket::{RECEIVE_BUFFER_BYTES, Stream, Tcp, limit_send_buffer, prepare_sending};
 use crate::clock;
 
 /// Every user who can reach the socket's directory may send requests, as every process in the pod may on loopback: the
@@ -32,8 +31,10 @@ const DEFER_ACCEPT_SECONDS: usize = 1;
 const ADDRESS_IN_USE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time between two attempts to bind the address.
 const BIND_RETRY_INTERVAL: Duration = Duration::from_millis(10);
-/// How many connections wait to be accepted: as many as the local API keeps. A further one is delayed by a second.
-const BACKLOG: u32 = 1024;
+/// How many connections may wait to be accepted: as many as `net.core.somaxconn` allows, as on a unix socket. A further
+/// one is delayed by a second, which a client takes for "not the leader". They pile up while the process waits for a core,
+/// and all that have waited at other sidecars arrive at a new leader's port together.
+const BACKLOG: u32 = i32::MAX.cast_unsigned();
 
 /// A listener that is bound.
 #[derive(Debug)]
@@ -63,7 +64,7 @@ impl Listener {
     pub(super) async fn tcp(address: SocketAddr, flag: &'static str) -> Result<Self, HttpError> {
         let listener = listen_on(address, flag).await?;
         if let Err(error) = set_listener_options(&listener) {
-            tracing::debug!(%address, %error, "cannot set the socket options; connections are slightly slower");
+            tracing::debug!(%address, %error, "cannot set the socket options; connections may be slower or take more memory");
         }
         Ok(Self::Tcp(listener))
     }
@@ -89,10 +90,11 @@ impl Listener {
         match self {
             Self::Tcp(listener) => {
                 let (stream, address) = listener.accept().await?;
-                Ok((Box::new(stream), Peer::Tcp(address)))
+                Ok((Box::new(Tcp::new(stream)), Peer::Tcp(address)))
             }
             Self::Unix(listener, _) => {
                 let (stream, _) = listener.accept().await?;
+                limit_send_buffer(&stream);
                 Ok((Box::new(stream), Peer::Unix))
             }
         }
@@ -125,8 +127,8 @@ pub async fn listen_on(address: SocketAddr, flag: &'static str) -> Result<TcpLis
 /// When it could not. The message names `flag`, which set the address.
 pub async fn try_address(listen: &HttpListen, flag: &'static str) -> Result<(), HttpError> {
     let tried = match listen {
-        HttpListen::Tcp(address) => bind_tcp(*address, TcpSocket::new_v6).await.map(drop),
-        HttpListen::TcpIfAvailable(address) => match bind_tcp(*address, TcpSocket::new_v6).await {
+        HttpListen::Tcp(address) => bind_tcp(*address, TcpSocket::new_v6).map(drop),
+        HttpListen::TcpIfAvailable(address) => match bind_tcp(*address, TcpSocket::new_v6) {
             Err(error) if !is_missing_address(&error) => Err(error),
             Ok(_) | Err(_) => Ok(()),
         },
@@ -149,7 +151,7 @@ fn bind_error(flag: &'static str, address: impl fmt::Display, source: io::Error)
 async fn bind_when_free(address: SocketAddr) -> io::Result<TcpListener> {
     let deadline = clock::now().boot.after(ADDRESS_IN_USE_TIMEOUT);
     loop {
-        match bind_tcp(address, TcpSocket::new_v6).await {
+        match bind_tcp(address, TcpSocket::new_v6) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && clock::now().boot < deadline => {
                 tokio::time::sleep(BIND_RETRY_INTERVAL).await;
             }
@@ -160,18 +162,22 @@ async fn bind_when_free(address: SocketAddr) -> io::Result<TcpListener> {
 
 /// `[::]` stands for all addresses of the machine, so that one setting works in every cluster. It includes IPv4
 /// whatever `net.ipv6.bindv6only` says, and becomes `0.0.0.0` if the kernel has no IPv6.
-async fn bind_tcp(address: SocketAddr, ipv6_socket: fn() -> io::Result<TcpSocket>) -> io::Result<TcpListener> {
-    if address.ip() != Ipv6Addr::UNSPECIFIED {
-        return TcpListener::bind(address).await;
-    }
-    let bound = ipv6_socket().and_then(|socket| {
-        setsockopt(&socket, sockopt::Ipv6V6Only, &false)?;
+fn bind_tcp(address: SocketAddr, ipv6_socket: fn() -> io::Result<TcpSocket>) -> io::Result<TcpListener> {
+    let listen = |address: SocketAddr| {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { ipv6_socket() }?;
+        if address.ip() == Ipv6Addr::UNSPECIFIED {
+            setsockopt(&socket, sockopt::Ipv6V6Only, &false)?;
+        }
         socket.set_reuseaddr(true)?;
+        // The handshake promises a window, so it would be too late for an accepted socket.
+        setsockopt(&socket, sockopt::RcvBuf, &RECEIVE_BUFFER_BYTES)?;
         socket.bind(address)?;
         socket.listen(BACKLOG)
-    });
-    match bound {
-        Err(error) if is_missing_address(&error) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await,
+    };
+    match listen(address) {
+        Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && is_missing_address(&error) => {
+            listen((Ipv4Addr::UNSPECIFIED, address.port()).into())
+        }
         bound => bound,
     }
 }
@@ -185,10 +191,10 @@ setsockopt_impl!(DeferAccept, libc::IPPROTO_TCP, libc::TCP_DEFER_ACCEPT, usize, 
 /// Many polling clients open a connection for each request. Accepted connections inherit the options of the listener,
 /// so none has to be set for each connection. The kernel hands over a connection together with its request: that is one
 /// wake-up instead of two.
-fn set_listener_options(listener: &TcpListener) -> nix::Result<()> {
-    // Answers are single small writes; waiting to merge them only delays them.
-    setsockopt(listener, sockopt::TcpNoDelay, &true)?;
-    setsockopt(listener, DeferAccept, &DEFER_ACCEPT_SECONDS)
+fn set_listener_options(listener: &TcpListener) -> io::Result<()> {
+    let sending = prepare_sending(listener);
+    setsockopt(listener, DeferAccept, &DEFER_ACCEPT_SECONDS)?;
+    sending
 }
 
 /// The socket file of this process, removed when it is dropped, unless another process has replaced it.
@@ -294,20 +300,12 @@ impl fmt::Display for Peer {
     }
 }
 
-/// An accepted connection, over TCP or a unix socket.
-pub(super) type Stream = Box<dyn Socket>;
-
-/// What the server needs of a connection.
-pub(super) trait Socket: AsyncRead + AsyncWrite + AsFd + fmt::Debug + Send + Sync + Unpin {}
-
-impl Socket for TcpStream {}
-impl Socket for UnixStream {}
-
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
 
     use nix::sys::socket::getsockopt;
+    use tokio::net::TcpStream;
 
     use super::*;
 
@@ -321,7 +319,7 @@ mod tests {
         let without_ipv6 = || Err(io::Error::from_raw_os_error(libc::EAFNOSUPPORT));
         let kernels: [fn() -> io::Result<TcpSocket>; 2] = [with_bindv6only, without_ipv6];
         for ipv6_socket in kernels {
-            let listener = bind_tcp((Ipv6Addr::UNSPECIFIED, 0).into(), ipv6_socket).await.expect("a free port");
+            let listener = bind_tcp((Ipv6Addr::UNSPECIFIED, 0).into(), ipv6_socket).expect("a free port");
             let address = listener.local_addr().expect("it is bound");
             assert_eq!(address.is_ipv6(), ipv6_socket().is_ok());
             TcpStream::connect((Ipv4Addr::LOCALHOST, address.port())).await.expect("the listener accepts IPv4");

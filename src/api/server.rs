@@ -24,21 +24,19 @@ use super::change_notifier::notify_of_changes;
 use super::connection::{Connection, OrdinaryConnections, PendingResponse};
 use super::detached::{Detached, Resumed, keeps_alive};
 use super::error::HttpError;
-use super::limits::{Limits, REQUEST_HEAD_BYTES_MAX};
-use super::listener::{Listener, Stream};
+use super::limits::{LIST_TIME_MAX, Limits, REQUEST_HEAD_BYTES_MAX};
+use super::listener::Listener;
 use super::refusal::Refusal;
 use super::routes::leader::{self, Polled};
 use super::sender::refuse_other_sites;
 use super::shared::Shared;
+use super::socket::Stream;
 use super::watched::{CountedBody, WatchedStream};
 use crate::telemetry::metrics::RequestPath;
 use crate::time::Instant;
 
 /// The maximum number of headers in a request. Browsers and proxies send about twenty.
 const HEADERS_MAX: usize = 64;
-/// So many connections of a listener keep HTTP's buffers of about 20 KiB between their requests. That spares each poll
-/// their allocation. With more connections, each gives them back after its answer.
-const BUFFERED_CONNECTIONS_MAX: usize = 64;
 /// How long to wait when the process has no file descriptor left for a new connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The shortest time between two warnings about that, per listener. A warning at each pause would be twenty lines a
@@ -202,6 +200,10 @@ async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>) {
                 connection.on_detach(slot);
                 wait.run(&mut io, left.read).await
             }
+            Detached::WaitingForStore(wait) => {
+                connection.on_wait_for_store();
+                wait.run_briefly(&mut io, left.read).await
+            }
         };
         let Some(finished) = finished else { return };
         finished.resume(&mut io, &handler.ordinary_connections);
@@ -292,7 +294,7 @@ struct RequestHandler {
 
 impl RequestHandler {
     fn is_crowded(&self) -> bool {
-        self.ordinary_connections.count() > BUFFERED_CONNECTIONS_MAX
+        self.ordinary_connections.are_crowded()
     }
 
     fn respond(
@@ -316,6 +318,9 @@ impl RequestHandler {
         };
         // Only hyper knows how to end a connection, and where a body ends.
         let (goes_on, is_crowded) = (keeps_alive(&request) && request.body().is_end_stream(), self.is_crowded());
+        let is_list = matches!(*request.method(), Method::GET | Method::HEAD)
+            && path.waits_for_the_store()
+            && path != RequestPath::StoredStatus;
         let answered = if let Some(response) = taken {
             Answered::Now(*response)
         } else if !request.body().is_end_stream() {
@@ -337,12 +342,25 @@ impl RequestHandler {
         };
         let shared = Arc::clone(shared);
         async move {
+            pending.wait_for_room().await;
             let response = match answered {
                 Answered::Now(response) => response,
                 Answered::AfterWait(detached) => match detached.await {},
+                Answered::ByRoute(routed) if is_list => {
+                    let list = async {
+                        let permit = Arc::clone(&shared.lists).acquire_owned().await.expect("it is never closed");
+                        let Ok(response) = routed.await;
+                        pending.hold_until_sent(permit);
+                        response
+                    };
+                    tokio::time::timeout(LIST_TIME_MAX, list).await.unwrap_or_else(|_elapsed| {
+                        Refusal::unavailable("other lists are still waiting for the store; try again".into())
+                            .into_response()
+                    })
+                }
                 Answered::ByRoute(routed) => routed.await.unwrap_or_else(|never| match never {}),
             };
-            // The buffer grows to the size of an answer, and never shrinks.
+            // A large response makes the buffer grow, and it never shrinks.
             let is_large = response.body().size_hint().lower() > REQUEST_HEAD_BYTES_MAX as u64;
             if goes_on && (is_crowded || is_large) {
                 pending.detach_afterwards();

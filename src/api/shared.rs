@@ -4,12 +4,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::cached_response::CachedResponse;
 use super::clock::Clock;
 use super::info::SidecarInfo;
 use super::job_requests::JobRequests;
+use super::limits::LISTS_MAX;
 use super::push_slots::PushSlots;
 use super::rollout_probe::RolloutProbe;
 use super::running_jobs::RunningJobs;
@@ -65,6 +66,8 @@ pub struct Shared {
     /// Notifies when the version of `/leader` changes. It carries no value, so that no receiver uses an outdated one.
     changes: watch::Sender<()>,
     pub(super) push_slots: PushSlots,
+    /// Has a permit for each of the [`LISTS_MAX`] lists.
+    pub(super) lists: Arc<Semaphore>,
     /// The last 503 (at index 0) and the last 200 (at index 1) of `/leader`, for reuse.
     cached_responses: [Mutex<Option<Arc<CachedResponse>>>; 2],
 }
@@ -97,6 +100,7 @@ impl Shared {
             nonce: ProcessNonce::random(),
             changes: watch::Sender::new(()),
             push_slots: PushSlots::new(Arc::clone(&metrics)),
+            lists: Arc::new(Semaphore::new(LISTS_MAX)),
             cached_responses: Default::default(),
             metrics,
             jobs: Arc::new(jobs),

@@ -43,8 +43,8 @@ pub struct StatusBody {
     pub recent_terms: Vec<TermBody>,
     #[serde(skip_deserializing)]
     jeopardy_episodes: u64,
-    #[serde(skip_deserializing)]
-    timings: TimingsBody,
+    #[serde(default)]
+    pub timings: TimingsBody,
     #[serde(default)]
     pub endpoints: Vec<EndpointBody>,
     /// Whether it was asked for a named lock or for shards since its start. Left out if it was not.
@@ -56,9 +56,12 @@ pub struct StatusBody {
     /// Left out unless this sidecar leads, and no Service sends requests to its pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_fault: Option<String>,
-    /// Left out without `--failover-time`. Only the leader says that there is none.
+    /// Left out if the leader wants no deputy. Only the leader says that there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deputy: Option<DeputyBody>,
+    /// Left out unless this sidecar would have a deputy by default, and runs without one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub why_no_deputy: Option<String>,
 }
 
 impl StatusBody {
@@ -69,6 +72,7 @@ impl StatusBody {
             uses_locks,
             deputy: (view.deputy.is_some() || (view.lead.is_some() && info.timings.promise().is_some()))
                 .then(|| DeputyBody::of(view.deputy.as_ref())),
+            why_no_deputy: info.why_no_deputy.clone(),
             worker: view.worker.name().map(str::to_owned),
             pod_fault: view.pod_fault.map(|fault| fault.as_str().to_owned()),
             blocked: view.ability.blocked().map(NotLeading::sentence),
@@ -142,6 +146,14 @@ impl DeputyBody {
     pub fn stored(holder: &LockHolder) -> Option<Self> {
         let peer = holder.peer.as_ref()?;
         Some(Self::of(holder.deputy.as_ref().map(|deputy| DeputyView::named(deputy, peer)).as_ref()))
+    }
+
+    /// `None` if the leader has a deputy.
+    #[must_use]
+    pub fn why_missing(&self) -> Option<&'static str> {
+        self.identity.is_none().then_some(
+            "there is no other replica, none reaches the leader's heartbeat port, or the store refuses writes",
+        )
     }
 
     /// For a leader that wants a deputy.
@@ -220,10 +232,11 @@ impl TermBody {
     }
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
 #[expect(clippy::struct_field_names, reason = "every name in the JSON carries its unit")]
-struct TimingsBody {
-    lease_ttl_ms: u64,
+pub struct TimingsBody {
+    pub lease_ttl_ms: u64,
     keepalive_interval_ms: u64,
     attempt_timeout_ms: u64,
     safety_margin_ms: u64,

@@ -7,7 +7,8 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use axum::http::Method;
+use axum::body::Body;
+use axum::http::{Method, Response};
 use tokio::io::{AsyncRead, ReadBuf};
 
 use super::connection::OrdinaryConnections;
@@ -58,20 +59,37 @@ impl WaitingPoll {
 impl WaitingTake {
     /// As [`WaitingPoll::run`]. A client that sends too much meanwhile counts as gone, because its end could no longer
     /// be seen.
-    pub(super) async fn run(self, io: &mut WatchedStream, mut later: Vec<u8>) -> Option<FinishedWait> {
-        let Self { path, response, keeps_alive } = self;
-        let response = tokio::select! {
-            biased;
-            _end = poll_fn(|cx| poll_read_ahead(io, cx, &mut later)) => return None,
-            response = response => response,
+    pub(super) async fn run(mut self, io: &mut WatchedStream, mut later: Vec<u8>) -> Option<FinishedWait> {
+        let response = self.response_while_reading(io, &mut later).await.ok()?;
+        Some(self.finish(response, later))
+    }
+
+    /// The same for a short wait, during which a client may pipeline any number of requests.
+    pub(super) async fn run_briefly(mut self, io: &mut WatchedStream, mut later: Vec<u8>) -> Option<FinishedWait> {
+        let response = match self.response_while_reading(io, &mut later).await {
+            Ok(response) => response,
+            Err(ReadEnd::Gone) if later.is_empty() => return None,
+            // As in hyper, a client that closes its side after several requests still gets their responses.
+            Err(ReadEnd::Full | ReadEnd::Gone) => (&mut self.response).await,
         };
-        Some(FinishedWait {
-            resumed: Resumed::Take(Box::new(response)),
-            path,
-            method: Method::POST,
-            keeps_alive,
-            later,
-        })
+        Some(self.finish(response, later))
+    }
+
+    async fn response_while_reading(
+        &mut self,
+        io: &mut WatchedStream,
+        later: &mut Vec<u8>,
+    ) -> Result<Response<Body>, ReadEnd> {
+        tokio::select! {
+            biased;
+            end = poll_fn(|cx| poll_read_ahead(io, cx, later)) => Err(end),
+            response = &mut self.response => Ok(response),
+        }
+    }
+
+    fn finish(self, response: Response<Body>, later: Vec<u8>) -> FinishedWait {
+        let Self { path, keeps_alive, .. } = self;
+        FinishedWait { resumed: Resumed::Take(Box::new(response)), path, method: Method::POST, keeps_alive, later }
     }
 }
 

@@ -4,12 +4,16 @@
 use std::collections::BTreeSet;
 
 use crate::input::{LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, VARIABLE_PREFIX as PREFIX, VariableNames};
-use crate::settings::environment::{POD_ELECTION_VARIABLE, POD_JOB_VARIABLE, TRIAL_ETCD_VARIABLE};
+use crate::settings::environment::{
+    NODE_IP_VARIABLE, POD_ELECTION_VARIABLE, POD_IP_VARIABLE, POD_JOB_VARIABLE, TRIAL_ETCD_VARIABLE,
+};
 
 /// The known variables without a flag. Commands and hooks get those about terms and jobs, and may start another
 /// bellwether.
-const VARIABLES_WITHOUT_FLAG: [&str; 12] = [
+const VARIABLES_WITHOUT_FLAG: [&str; 14] = [
     LOCK_OWNER_VARIABLE,
+    NODE_IP_VARIABLE,
+    POD_IP_VARIABLE,
     PASSWORD_VARIABLE,
     POD_ELECTION_VARIABLE,
     POD_JOB_VARIABLE,

@@ -125,9 +125,10 @@ impl Connection {
     /// Sends the `outgoing` messages, and reports the incoming ones. `event_of` refuses those of the wrong side.
     pub(super) async fn run(
         mut self,
-        mut outgoing: mpsc::Receiver<Message>,
+        outgoing: &mut mpsc::Receiver<Message>,
         events: &mpsc::Sender<HeartbeatEvent>,
         is_idle: &AtomicBool,
+        mut on_message: impl FnMut(),
         event_of: impl Fn(Message) -> Option<HeartbeatEvent>,
     ) -> Result<Infallible, End> {
         loop {
@@ -140,6 +141,7 @@ impl Connection {
                 message = self.receive() => message?,
                 Some(()) = silence => return Err(End::Silent),
             };
+            on_message();
             match message {
                 Message::Receipt { .. } => {
                     self.receipt_by = self.receipt_by.map(|_| clock::now().boot.after(RECEIPT_TIMEOUT));

@@ -6,6 +6,7 @@
 mod connection;
 mod listener;
 mod probe;
+mod silent_leader;
 mod wire;
 
 use std::collections::HashMap;
@@ -18,12 +19,13 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 
-use self::connection::Connection;
+use self::connection::{Connection, End};
 use self::listener::Proven;
 pub use self::probe::{PortState, probe};
+pub use self::silent_leader::SilentLeader;
 use self::wire::{Codec, Message};
 use crate::election::{CALLERS_MAX, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, Offer, Peer, StandbyMessage};
-use crate::ids::{CallerId, DialId, MachineId};
+use crate::ids::{CallerId, DialId, MachineId, Revision};
 use crate::telemetry::metrics::Refusals;
 
 /// The core has at most four pings open. If a connection falls further behind, its other side does not read.
@@ -83,6 +85,51 @@ impl Link {
     }
 }
 
+/// What the task of one connection needs.
+struct LinkTask {
+    link: Link,
+    outgoing: mpsc::Receiver<Message>,
+    events: mpsc::Sender<HeartbeatEvent>,
+    is_idle: Arc<AtomicBool>,
+}
+
+impl LinkTask {
+    /// The leader's side.
+    async fn answer(mut self, connection: Connection) {
+        let end = self.run(connection, || {}).await;
+        self.report(&end).await;
+    }
+
+    /// The standby's side.
+    async fn call(mut self, peer: Peer, token: Revision, silent_leader: Option<SilentLeader>) {
+        let mut has_answered = false;
+        let on_message = || {
+            has_answered = true;
+            if let Some(leader) = &silent_leader {
+                leader.on_answer(token);
+            }
+        };
+        let end = match Connection::dial(&peer).await {
+            Ok(connection) => self.run(connection, on_message).await,
+            Err(end) => end,
+        };
+        let Some(leader) = silent_leader.filter(|_| has_answered) else { return self.report(&end).await };
+        leader.on_break(token);
+        self.report(&end).await;
+        leader.ask(token, &peer).await;
+    }
+
+    async fn run(&mut self, connection: Connection, on_message: impl FnMut()) -> End {
+        let Self { link, outgoing, events, is_idle } = self;
+        let Err(end) = connection.run(outgoing, events, is_idle, on_message, |message| link.event_of(message)).await;
+        end
+    }
+
+    async fn report(&self, end: &End) {
+        self.events.send(self.link.end(&end.to_string())).await.ok();
+    }
+}
+
 /// Carries out the core's effects on the heartbeat.
 pub struct Heartbeat {
     /// The listener, and one task for each connection.
@@ -95,12 +142,19 @@ pub struct Heartbeat {
     stuck: Vec<HeartbeatEvent>,
     callers: u64,
     is_idle: Arc<AtomicBool>,
+    /// Only with a leader port.
+    silent_leader: Option<SilentLeader>,
 }
 
 impl Heartbeat {
     /// Serves the port. `key` is that of this process.
     #[must_use]
-    pub fn start(listener: TcpListener, key: HeartbeatKey, refusals: Refusals) -> Self {
+    pub fn start(
+        listener: TcpListener,
+        key: HeartbeatKey,
+        refusals: Refusals,
+        silent_leader: Option<SilentLeader>,
+    ) -> Self {
         let (prove, proven) = mpsc::channel(1);
         let mut tasks = JoinSet::new();
         tasks.spawn(listener::serve(listener, Codec::new(key), prove, refusals));
@@ -112,6 +166,7 @@ impl Heartbeat {
             stuck: Vec::new(),
             callers: 0,
             is_idle: Arc::default(),
+            silent_leader,
         }
     }
 
@@ -128,25 +183,17 @@ impl Heartbeat {
             HeartbeatEffect::HangUp(id) => self.close(Link::Caller(id)),
             HeartbeatEffect::Close(id) => self.close(Link::Dial(id)),
             HeartbeatEffect::Dial(id, peer, offer) => {
-                self.open(Link::Dial(id), async move { Connection::dial(&peer).await });
+                let (silent_leader, token) = (self.silent_leader.clone(), offer.token);
+                self.open(Link::Dial(id), |task| task.call(peer, token, silent_leader));
                 self.send(Link::Dial(id), Message::Standby(StandbyMessage::Offer(offer)));
             }
         }
     }
 
-    fn open(
-        &mut self,
-        link: Link,
-        connect: impl Future<Output = Result<Connection, connection::End>> + Send + 'static,
-    ) {
-        let ((sender, outgoing), events) = (mpsc::channel(OUTGOING_MAX), self.events.0.clone());
-        let is_idle = Arc::clone(&self.is_idle);
-        let task = self.tasks.spawn(async move {
-            let Err(end) =
-                async { connect.await?.run(outgoing, &events, &is_idle, |message| link.event_of(message)).await }.await;
-            events.send(link.end(&end.to_string())).await.ok();
-        });
-        self.links.insert(link, (sender, task));
+    fn open<Run: Future<Output = ()> + Send + 'static>(&mut self, link: Link, run: impl FnOnce(LinkTask) -> Run) {
+        let (sender, outgoing) = mpsc::channel(OUTGOING_MAX);
+        let task = LinkTask { link, outgoing, events: self.events.0.clone(), is_idle: Arc::clone(&self.is_idle) };
+        self.links.insert(link, (sender, self.tasks.spawn(run(task))));
     }
 
     fn send(&mut self, link: Link, message: Message) {
@@ -197,7 +244,8 @@ impl Heartbeat {
     fn admit(&mut self, connection: Connection, offer: Offer) -> HeartbeatEvent {
         self.callers += 1;
         let id = CallerId(self.callers);
-        self.open(Link::Caller(id), std::future::ready(Ok(connection)));
+        self.open(Link::Caller(id), |task| task.answer(connection));
+        self.send(Link::Caller(id), Message::Receipt { is_idle: self.is_idle.load(Ordering::Relaxed) });
         HeartbeatEvent::Heard(id, StandbyMessage::Offer(offer))
     }
 }

@@ -31,7 +31,7 @@ pub async fn probe(peer: &Peer) -> PortState {
     let offer = Message::Standby(StandbyMessage::Offer(offer));
     let exchange = async {
         let mut connection = Connection::dial(peer).await?;
-        // Only a repeated offer gets a receipt.
+        // A leader of 0.6.0 sends a receipt only for a repeated offer.
         connection.send(&offer).await?;
         connection.send(&offer).await?;
         timeout(RECEIPT_TIMEOUT, connection.receive()).await.map_err(|_elapsed| End::Silent)?

@@ -24,13 +24,15 @@ const OFFER: u8 = 1;
 const PING: u8 = 2;
 const PROMISE: u8 = 3;
 const RECEIPT: u8 = 4;
+/// The optional last byte of a ping or a promise. A deputy that does not know it leaves it out of its promise.
+const DISMISSES: u8 = 1;
 
 /// A message of either side.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Message {
     Leader(Ping),
     Standby(StandbyMessage),
-    /// The leader has read a repeated offer. It promises nothing, so the core does not see it.
+    /// The leader has read an offer. It promises nothing, so the core does not see it.
     Receipt {
         /// The process is a standby by now, and its work has ended. An older version does not say.
         is_idle: bool,
@@ -61,11 +63,15 @@ impl Codec {
     pub(super) fn encode(&self, message: &Message) -> Vec<u8> {
         let mut body = Vec::new();
         match message {
-            Message::Leader(ping) => put_ping(&mut body, PING, ping),
+            Message::Leader(ping) => {
+                put_ping(&mut body, PING, ping);
+                body.extend(ping.dismisses.then_some(DISMISSES));
+            }
             Message::Receipt { is_idle } => body.extend([RECEIPT, u8::from(*is_idle)]),
             Message::Standby(StandbyMessage::Promise { ping, fitness }) => {
                 put_ping(&mut body, PROMISE, ping);
                 body.put_u8(byte_of(*fitness));
+                body.extend(ping.dismisses.then_some(DISMISSES));
             }
             Message::Standby(StandbyMessage::Offer(Offer { token, identity, machine, fitness })) => {
                 body.put_u8(OFFER);
@@ -139,11 +145,12 @@ fn parse(kind: u8, mut fields: &[u8]) -> Option<Message> {
     }
     let (deputy, number) = (DeputyId(fields.try_get_u64().ok()?), fields.try_get_u64().ok()?);
     let promise = Some(Duration::from_nanos(fields.try_get_u64().ok()?)).filter(|promise| *promise <= LEASE_TTL_MAX)?;
-    let ping = Ping { deputy, number, promise };
+    let ping = |rest: &[u8]| Ping { deputy, number, promise, dismisses: rest.first() == Some(&DISMISSES) };
     if kind == PING {
-        return Some(Message::Leader(ping));
+        return Some(Message::Leader(ping(fields)));
     }
-    Some(Message::Standby(StandbyMessage::Promise { ping, fitness: fitness_of(fields.try_get_u8().ok()?) }))
+    let fitness = fitness_of(fields.try_get_u8().ok()?);
+    Some(Message::Standby(StandbyMessage::Promise { ping: ping(fields), fitness }))
 }
 
 #[cfg(test)]
@@ -162,6 +169,7 @@ mod tests {
             deputy: DeputyId(id),
             number,
             promise: Duration::from_nanos(nanos),
+            dismisses: nanos % 2 == 0,
         });
         let offer = ((any::<i64>(), any::<u64>(), (0..4_u8).prop_map(fitness_of)), vec(any::<char>(), 0..60)).prop_map(
             |((token, machine, fitness), name)| {
@@ -182,7 +190,7 @@ mod tests {
     /// Old and new sidecars share an election. The signature was computed with another program.
     #[test]
     fn the_bytes_of_a_ping_stay_the_same() {
-        let ping = Ping { deputy: DeputyId(0xab), number: 2, promise: Duration::from_secs(3) };
+        let ping = Ping { deputy: DeputyId(0xab), number: 2, promise: Duration::from_secs(3), dismisses: false };
         let hex: Vec<String> =
             codec().encode(&Message::Leader(ping)).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(
@@ -199,7 +207,7 @@ mod tests {
     #[test]
     fn later_kinds_and_fields_are_skipped() {
         assert_eq!(codec().decode(&codec().frame(&[9, 1, 2])), Ok(Decoded::Frame(37, None)));
-        let ping = Ping { deputy: DeputyId(1), number: 1, promise: Duration::from_secs(3) };
+        let ping = Ping { deputy: DeputyId(1), number: 1, promise: Duration::from_secs(3), dismisses: false };
         let mut body = Vec::new();
         put_ping(&mut body, PING, &ping);
         body.put_u64(5);

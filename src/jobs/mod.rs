@@ -3,8 +3,11 @@
 
 mod answer;
 mod clients;
+mod known_jobs;
 pub mod schedule;
+mod turns;
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,6 +18,8 @@ pub(crate) use self::answer::{ASK_AGAIN, STILL_RUNNING};
 pub use self::answer::{AnswerJson, RunJson};
 use self::answer::{report_text, warning_text};
 pub use self::clients::{ANSWER_TIMEOUT, CLAIM_IS_SENT, WaitingClients};
+use self::known_jobs::KnownJobs;
+use self::turns::{Turn, Turns};
 use crate::clock;
 use crate::election::{Holder, RecordSpec};
 use crate::ids::Identity;
@@ -25,10 +30,22 @@ use crate::once::{
 use crate::records::{Lookup, Stored};
 use crate::stores::contract::{ConditionalWrite, NamedRecord, Records, Store, StoreError, WritePurpose};
 use crate::stores::formats::job::{UnreadableJob, read_record, record_json};
-use crate::time::WallTime;
+use crate::time::{Instant, WallTime};
 
 /// A call that takes longer counts as an outage, unless the store is always that slow. The store limits each call itself.
 const OVERDUE_AFTER: Duration = Duration::from_secs(3);
+/// How many starts call the store at a time. With 30 ms for a call, that begins all jobs of an election within 5 seconds.
+const STARTS_MAX: usize = 32;
+/// Renewals have turns of their own, so that no number of starts delays them. That many renew all jobs of an election
+/// every 5 seconds, with up to 640 ms for a call. With a healthy store, only a few are in use.
+const RENEWALS_MAX: usize = 128;
+/// So have ends, because a store that cannot keep up with the renewals needs them most. They come as fast as the starts.
+const ENDS_MAX: usize = STARTS_MAX;
+/// How long a request waits for its turn. It leaves a little of the [`ANSWER_TIMEOUT`] for the calls. With a shorter
+/// wait, the repeated requests of a crowd would take the processor time that the calls need.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(3);
+/// While starts wait for their turns, a list of names admits new jobs for this long. A loaded store needs seconds for one.
+const NAMES_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The records of an election's jobs.
 #[derive(Debug)]
@@ -39,6 +56,14 @@ pub struct Jobs {
     memory: Mutex<JobMemory>,
     read_time: Mutex<ResponseTime>,
     write_time: Mutex<ResponseTime>,
+    starts: Turns,
+    renewals: Turns,
+    ends: Turns,
+    /// The run of each job that this process may have begun last. Its client need not name the holder in a renewal.
+    claimed: Mutex<BTreeMap<JobName, RunId>>,
+    known: Mutex<KnownJobs>,
+    /// When the names of the jobs were last requested, and whether that failed. It is locked during that call.
+    last_names: tokio::sync::Mutex<Option<(Instant, Result<(), StoreError>)>>,
 }
 
 /// Why a request got no answer about the run. A write may have been done nevertheless.
@@ -68,6 +93,9 @@ pub enum JobError {
     /// The request has used up its tries.
     #[error("other requests changed its record at every attempt")]
     Contended,
+    /// The request has had no turn, so it has changed nothing.
+    #[error("the sidecar has more requests about jobs than its store can answer in time")]
+    NoTurn,
 }
 
 impl JobError {
@@ -126,6 +154,12 @@ impl Jobs {
             memory: Mutex::new(JobMemory::new(me.clone())),
             read_time: Mutex::default(),
             write_time: Mutex::default(),
+            starts: Turns::new(STARTS_MAX),
+            renewals: Turns::new(RENEWALS_MAX),
+            ends: Turns::new(ENDS_MAX),
+            claimed: Mutex::default(),
+            known: Mutex::default(),
+            last_names: tokio::sync::Mutex::default(),
         }
     }
 
@@ -213,6 +247,7 @@ impl Jobs {
     /// # Errors
     /// When the store does not answer.
     pub async fn forget(&self, job: &JobName) -> Result<bool, JobError> {
+        let _turn = turn_in_time(&self.starts).await?;
         self.memory().forget(job);
         self.noting_silence(async {
             let mut first_run = None;
@@ -224,6 +259,7 @@ impl Jobs {
                     return Err(JobError::JustChanged);
                 }
                 if self.records.delete(job, &version).await? {
+                    lock(&self.known).note_response(job, clock::now().boot);
                     return Ok(true);
                 }
             }
@@ -252,11 +288,18 @@ impl Jobs {
         obstacle: &str,
         clients: Option<&WaitingClients>,
     ) -> Result<Option<Box<once::JobAnswer>>, JobError> {
-        if !matches!(&task, JobTask::Start { ask, .. } if ask.taken_by.is_none()) {
+        let arrived = clock::now().boot;
+        let turn = self.turn_for(job, &task).await;
+        if turn.is_ok() && !matches!(&task, JobTask::Start { ask, .. } if ask.taken_by.is_none()) {
             self.records.expect_renewal(job);
         }
         let mut request = JobRequest::new(job.clone(), task);
-        let ended = self.noting_silence(self.carry_out(job, &mut request, clients)).await;
+        // A request without a turn counts as failed, because the others may have kept their turns during an outage.
+        let ended = match turn {
+            // The box keeps the memory of the calls out of each request that waits.
+            Ok(_turn) => Box::pin(self.noting_silence(self.carry_out(job, &mut request, clients, arrived))).await,
+            Err(error) => Err(error),
+        };
         let ended = ended.inspect_err(|error| request.on_failure(&mut self.memory(), !error.is_final()))?;
         ended.map_err(|stop| match stop {
             JobObstacle::MayNotBegin => JobError::MayNotBegin(obstacle.to_owned()),
@@ -266,11 +309,52 @@ impl Jobs {
         })
     }
 
+    async fn turn_for(&self, job: &JobName, task: &JobTask) -> Result<Turn, JobError> {
+        match task {
+            // An end is written even if its client has given up, or the run would count as lost.
+            JobTask::End { .. } => self.ends.take().await.ok_or(JobError::NoTurn),
+            JobTask::Start { ask, .. } if ask.taken_by.is_some() || lock(&self.claimed).get(job) == Some(&ask.run) => {
+                turn_in_time(&self.renewals).await
+            }
+            // A further run could not be renewed.
+            JobTask::Start { .. } if self.renewals.has_queue() => Err(JobError::NoTurn),
+            JobTask::Start { .. } => turn_in_time(&self.starts).await,
+        }
+    }
+
+    /// Reserves a place for a new job. All requests that arrived before a list of names was requested share that list.
+    async fn admit(&self, job: &JobName, arrived: Instant) -> Result<bool, StoreError> {
+        let mut last = self.last_names.lock().await;
+        let now = clock::now().boot;
+        let is_recent = last.as_ref().is_some_and(|(sent, result)| result.is_ok() && now.since(*sent) < NAMES_AGE_MAX);
+        // A refusal is final, so it never rests on a list that is older than its request.
+        if is_recent && self.starts.has_queue() && lock(&self.known).admit(job, now) {
+            return Ok(true);
+        }
+        if let Some((_, result)) = last.as_ref().filter(|(sent, _)| *sent > arrived) {
+            result.clone()?;
+        } else {
+            let sent = clock::now().boot;
+            let result = self.records.names().await.map(|names| lock(&self.known).note_list(names, sent));
+            last.insert((sent, result)).1.clone()?;
+        }
+        Ok(lock(&self.known).admit(job, clock::now().boot))
+    }
+
+    fn note_claim(&self, job: &JobName, run: RunId) {
+        let mut claimed = lock(&self.claimed);
+        // There can be more only if jobs were removed.
+        if claimed.insert(job.clone(), run).is_none() && claimed.len() > JOBS_MAX {
+            claimed.pop_first();
+        }
+    }
+
     async fn carry_out(
         &self,
         job: &JobName,
         request: &mut JobRequest,
         clients: Option<&WaitingClients>,
+        arrived: Instant,
     ) -> Result<Result<Option<Box<once::JobAnswer>>, JobObstacle>, JobError> {
         let mut step = request.first_step(&mut self.memory(), clock::now());
         let mut read_time = Duration::ZERO;
@@ -287,7 +371,7 @@ impl Jobs {
                     request.on_read(&mut self.memory(), found, clock::now())
                 }
                 JobStep::Count => {
-                    let jobs = readable(self.records.list().await?).len();
+                    let jobs = if self.admit(job, arrived).await? { 0 } else { JOBS_MAX };
                     request.on_count(&mut self.memory(), jobs)
                 }
                 JobStep::Write(write) => {
@@ -301,7 +385,13 @@ impl Jobs {
                     let purpose = if begins_run { self.claim } else { WritePurpose::Update };
                     let write =
                         ConditionalWrite { unchanged, content: record_json(&record), shown: shown(&record), purpose };
-                    let version = self.timed(job, &self.write_time, self.records.replace(job, &write)).await?;
+                    let version = self.timed(job, &self.write_time, self.records.replace(job, &write)).await;
+                    // Only a conflict shows that this start does not have the run.
+                    if begins_run && !matches!(version, Ok(None)) {
+                        self.note_claim(job, record.run);
+                    }
+                    let version = version?;
+                    lock(&self.known).note_response(job, clock::now().boot);
                     request.on_written(&mut self.memory(), version, clock::now())
                 }
                 JobStep::Done(answer) => return Ok(Ok(answer)),
@@ -316,7 +406,7 @@ impl Jobs {
         usual: &Mutex<ResponseTime>,
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
-        let usual = || usual.lock().unwrap_or_else(PoisonError::into_inner);
+        let usual = || lock(usual);
         let (sent, overdue_after) = (clock::now().boot, usual().expected_max().max(OVERDUE_AFTER));
         let mut call = std::pin::pin!(call);
         let result = if let Ok(result) = tokio::time::timeout(overdue_after, &mut call).await {
@@ -340,9 +430,17 @@ impl Jobs {
     }
 
     fn memory(&self) -> MutexGuard<'_, JobMemory> {
-        // Each change is a single assignment, so a panic leaves nothing half done.
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.memory)
     }
+}
+
+async fn turn_in_time(turns: &Turns) -> Result<Turn, JobError> {
+    tokio::time::timeout(TURN_WAIT_MAX, turns.take()).await.ok().flatten().ok_or(JobError::NoTurn)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Each change is a single assignment, so a panic leaves nothing half done.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The records that can be read as jobs, sorted by name.

@@ -5,19 +5,19 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use nix::sys::socket::{Backlog, listen};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
-use super::buffers::{Buffer, Side, prepare_sending};
+use super::buffers::{Buffer, Side};
 use super::route::Obstacle;
 use super::router::{Phase, Router};
 use super::slots::{Demand, Slot};
-use super::socket::{Socket, set_reset_on_close};
+use super::socket::Socket;
 use super::{http, tcp};
+use crate::api::{prepare_sending, set_reset_on_close};
 use crate::ids::Protocol;
 use crate::telemetry::metrics::PortResult;
 
@@ -41,8 +41,6 @@ pub(super) async fn serve(
     router.buffers.prepare(&listener, Side::Network)?;
     prepare_sending(&listener)?;
     set_reset_on_close(&listener, true);
-    // All connections that have waited at the other sidecars arrive at a new leader together.
-    listen(&listener, Backlog::MAXCONN)?;
     let listener = TcpListener::from_std(listener)?;
     let mut port = Port { router: Rc::clone(&router), connections: JoinSet::new(), jam: None };
     let stay_open = async {

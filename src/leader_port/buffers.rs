@@ -14,6 +14,7 @@ use nix::libc;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::TcpStream;
 
+use crate::api::prepare_sending;
 use crate::clock;
 use crate::ids::Protocol;
 use crate::time::Instant;
@@ -184,12 +185,6 @@ impl Buffer {
 /// Call this when a socket on loopback has begun its handshake. The kernel must not enlarge its buffer by itself.
 pub(super) fn lock_buffer(socket: &impl AsFd) {
     set_option(socket, libc::SOL_SOCKET, libc::SO_BUF_LOCK, SOCK_RCVBUF_LOCK).ok();
-}
-
-pub(super) fn prepare_sending(socket: &impl AsFd) -> io::Result<()> {
-    set_option(socket, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, 1)?;
-    // The sender has decided already when to send.
-    Ok(setsockopt(socket, sockopt::TcpNoDelay, &true)?)
 }
 
 fn resize(stream: &TcpStream, bytes: usize) {

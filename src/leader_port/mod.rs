@@ -33,6 +33,7 @@ use tracing::{info, warn};
 pub use self::config::LeaderPortConfig;
 use crate::api::{HttpError, Shared, listen_on};
 use crate::election::{PublicState, View};
+use crate::heartbeat::SilentLeader;
 use crate::input::HumanDuration;
 use crate::stores::contract::ElectionName;
 use crate::telemetry::metrics::Metrics;
@@ -92,6 +93,7 @@ impl BoundPort {
         metrics: &Metrics,
         view: Arc<View>,
         files: u64,
+        silent_leader: SilentLeader,
     ) -> LeaderPort {
         let limit = (files / 2).clamp(CONNECTIONS_MIN, CONNECTIONS_MAX);
         if limit < CONNECTIONS_MAX {
@@ -106,7 +108,7 @@ impl BoundPort {
         let mut thread = JoinSet::new();
         thread.spawn_blocking(move || {
             let runtime = runtime::Builder::new_current_thread().enable_all().build_local(LocalOptions::default())?;
-            let router = Rc::new(Router::new(self.config, election, limit, shared, for_router, metrics));
+            let router = Rc::new(Router::new(self.config, election, limit, shared, for_router, metrics, silent_leader));
             let served = runtime.block_on(accept::serve(listener?, router, stopped));
             // Dropping the runtime would wait for a name server that does not answer.
             runtime.shutdown_background();

@@ -102,9 +102,9 @@ mod tests {
     use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
+    use crate::api::set_reset_on_close;
     use crate::ids::Protocol;
     use crate::leader_port::buffers::{Buffer, Buffers};
-    use crate::leader_port::socket::set_reset_on_close;
 
     fn socket(stream: TcpStream) -> Socket {
         // All sockets of the port have this.

@@ -76,6 +76,12 @@ pub(super) enum Obstacle {
     )]
     Unreachable(Peer, String),
     #[error(
+        "the heartbeat connection to the leader {} has broken, so another process may have its address {}; if the leader \
+         runs, let the replicas reach its --heartbeat-port",
+        printable(.0.identity.as_str()), printable(.0.address.as_str())
+    )]
+    Silent(Peer),
+    #[error(
         "the leader {} does not take requests at {}: {}",
         printable(.0.identity.as_str()), printable(.0.address.as_str()), .1
     )]

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -18,13 +19,15 @@ use super::acceptances::Acceptances;
 use super::buffers::{Buffer, Buffers, Side};
 use super::cuts::Cuts;
 use super::dial::Dialer;
-use super::route::{HANDOVER_TIMEOUT, Obstacle, Route, WAIT_TIMEOUT, may_stay, route};
+use super::route::{HANDOVER_TIMEOUT, Obstacle, Peer, Route, WAIT_TIMEOUT, may_stay, route};
 use super::slots::Slots;
-use super::socket::{Socket, set_reset_on_close};
+use super::socket::Socket;
+use crate::api::set_reset_on_close;
 use crate::api::{ReleaseHold, Shared};
 use crate::backoff::Backoff;
 use crate::clock;
 use crate::election::View;
+use crate::heartbeat::SilentLeader;
 use crate::telemetry::metrics::PortMetrics;
 use crate::time::Instant;
 
@@ -66,6 +69,7 @@ pub(super) struct Router {
     /// The sender, so that the channel never closes under a connection.
     views: watch::Sender<Arc<View>>,
     dialer: Dialer,
+    silent_leader: SilentLeader,
     warned_at: RefCell<HashMap<Cause, Instant>>,
 }
 
@@ -95,11 +99,13 @@ impl Router {
         shared: Arc<Shared>,
         views: watch::Sender<Arc<View>>,
         metrics: PortMetrics,
+        silent_leader: SilentLeader,
     ) -> Self {
         let buffers = Buffers::of(config.protocol);
         Self {
             dialer: Dialer::new(config.listen, Rc::clone(&buffers)),
             election,
+            silent_leader,
             buffers,
             slots: Slots::new(limit, metrics.open_gauge()),
             cuts: Cuts::new(views.clone(), config.protocol, metrics.cut_counter()),
@@ -231,7 +237,7 @@ impl Router {
     pub(super) async fn connect(&self, route: &Route, application: Side) -> Result<Socket, Obstacle> {
         let (stream, side) = match route {
             Route::Application(_) => (self.dialer.dial_application(self.forward(), application).await?, application),
-            Route::Leader(peer) => (self.dialer.dial(peer).await?, Side::Network),
+            Route::Leader(peer) => (self.dial_leader(peer).await?, Side::Network),
             Route::Wait(obstacle) => return Err(obstacle.clone()),
         };
         if let Route::Application(lead) = route {
@@ -241,6 +247,13 @@ impl Router {
         let socket = Socket::new(stream, Buffer::dialed(&self.buffers, side));
         let cut = self.cuts.of(route.clone(), Rc::clone(&socket.traffic));
         Ok(socket.cut_when(cut))
+    }
+
+    async fn dial_leader(&self, peer: &Peer) -> Result<TcpStream, Obstacle> {
+        let is_silent = || self.silent_leader.has_token(peer.term.token);
+        // The heartbeat can break while the connection is being made.
+        let stream = if is_silent() { None } else { Some(self.dialer.dial(peer).await?) };
+        stream.filter(|_| !is_silent()).ok_or_else(|| Obstacle::Silent(peer.clone()))
     }
 
     /// Completes when this sidecar leads.

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind, IoSlice};
-use std::os::fd::{AsFd, AsRawFd as _};
+use std::os::fd::AsRawFd as _;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -13,24 +13,18 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::socket::{MsgFlags, Shutdown, recv, send, sendmsg, setsockopt, shutdown, sockopt};
+use nix::sys::socket::{MsgFlags, Shutdown, recv, send, sendmsg, shutdown};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use super::buffers::Buffer;
+use crate::api::set_reset_on_close;
 use crate::clock;
 use crate::time::Instant;
 
 /// The kernel has no event for an acknowledgement.
 const ACKNOWLEDGEMENT_CHECK_INTERVAL: Duration = Duration::from_millis(10);
-
-/// Makes a close a reset, also when this process is killed. Otherwise a part of a message would look like all of it.
-/// [`end_writing`] undoes it.
-pub(super) fn set_reset_on_close(socket: &impl AsFd, resets: bool) {
-    // It fails only on a broken socket, which the next read reports.
-    setsockopt(socket, sockopt::Linger, &libc::linger { l_onoff: resets.into(), l_linger: 0 }).ok();
-}
 
 /// Ends the writing in order.
 pub(super) fn end_writing(stream: &TcpStream) {

@@ -99,6 +99,22 @@ pub(super) struct ContainerSpec {
     pub(super) command: Option<Vec<String>>,
     pub(super) args: Option<Vec<String>>,
     restart_policy: Option<String>,
+    ports: Option<Vec<PortSpec>>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PortSpec {
+    container_port: u16,
+    protocol: Option<String>,
+}
+
+impl ContainerSpec {
+    pub(super) fn declares(&self, tcp_port: u16) -> bool {
+        let is_meant =
+            |it: &PortSpec| it.container_port == tcp_port && it.protocol.as_ref().is_none_or(|it| it == "TCP");
+        self.ports.iter().flatten().any(is_meant)
+    }
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

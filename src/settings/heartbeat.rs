@@ -3,35 +3,52 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use super::environment::ProcessEnvironment;
+use super::environment::{FAILOVER_TIME_OFF, ProcessEnvironment};
 use super::leader_port::{LeaderPortFlags, is_of_a_service, parse_advertise};
 use super::listen::{HEARTBEAT_PORT, parse_heartbeat_port};
 use super::related::RelatedFlags;
 use crate::election::Participation;
 use crate::health::HostPort;
 use crate::heartbeat::HeartbeatConfig;
-use crate::input::{Faults, Flag, Takes, flags};
+use crate::input::{AlreadyReported, FaultPhrase, Faults, Flag, Takes, flags, parse_duration};
 use crate::stores::contract::StoreDescription;
 
 flags! {
     pub struct DeputyFlags under "Fast failover with a deputy" {
-        /// Replace a failed leader after this time instead of after the lease TTL. 3s is recommended, with the default
-        /// --lease-ttl. One standby, the deputy, watches the leader and releases the leader lock once the leader has
-        /// been silent this long. If leader and deputy fail together, nobody leads until the lease TTL has passed. Set
-        /// this flag on all replicas. It is not available with --lock queue or --lock file [default: off]
-        failover_time: Flag<Duration> = Takes::duration(),
-        /// With --failover-time: the address on which the leader listens for heartbeat connections. Standbys connect to
-        /// this port on the leader's --advertise host [default: port 4043 on IPv4 and, unless --advertise is an IPv4
-        /// address, on IPv6]
+        /// Replace a failed leader after this time instead of after the lease TTL: at least 1s, or off. One standby, the
+        /// deputy, watches the leader and releases the leader lock once the leader has been silent this long. If leader
+        /// and deputy fail together, nobody leads until the lease TTL has passed. It is not available with --lock queue
+        /// or --lock file [default: 4s for bellwether run in a pod of the charts or manifests, otherwise off]
+        failover_time: Flag<Option<Duration>> = Takes::value("DURATION|off", parse_failover_time),
+        /// The address on which the leader listens for the heartbeat connections of the standbys. With --failover-time,
+        /// they connect to this port on the leader's --advertise host [default: port 4043, on the pod's IP address or,
+        /// with --failover-time, on all addresses]
         heartbeat_port: Flag<SocketAddr> = Takes::value("ADDRESS", parse_heartbeat_port),
-        /// With --failover-time: the failure domain of this replica, such as the physical host of its virtual machine.
-        /// The leader prefers a deputy (the standby that watches it) in another failure domain [default: the kernel's
-        /// boot ID]
+        /// The failure domain of this replica, such as the physical host of its virtual machine. The leader prefers a
+        /// deputy (the standby that watches it) in another failure domain [default: the pod's node, or else the
+        /// kernel's boot ID]
         machine: Flag<String> = Takes::text("NAME"),
     }
 }
 
-/// `None`: there is no deputy, this sidecar only observes, or a fault was added.
+impl DeputyFlags {
+    /// Whether `--failover-time` is a time. The default deputy does not count.
+    #[must_use]
+    pub fn asks_for_deputy(&self) -> bool {
+        self.failover_time.text().is_some_and(|time| time != FAILOVER_TIME_OFF)
+    }
+
+    /// The text of `--heartbeat-port`, unless Kubernetes has set that variable for a Service.
+    pub(super) fn given_port(&self, environment: &ProcessEnvironment) -> Option<&str> {
+        self.heartbeat_port.text().filter(|text| !is_of_a_service(&self.heartbeat_port, text, environment))
+    }
+}
+
+fn parse_failover_time(text: &str) -> Result<Option<Duration>, FaultPhrase> {
+    (text != FAILOVER_TIME_OFF).then(|| parse_duration(text)).transpose()
+}
+
+/// `None`: nobody asks for a deputy, this sidecar only observes, or a fault was added.
 pub(super) fn parse_heartbeat(
     flags: &DeputyFlags,
     port_flags: &LeaderPortFlags,
@@ -42,14 +59,15 @@ pub(super) fn parse_heartbeat(
     faults: &mut Faults,
 ) -> Option<HeartbeatConfig> {
     let DeputyFlags { failover_time, heartbeat_port, machine } = flags;
-    let given = heartbeat_port.text().filter(|text| !is_of_a_service(heartbeat_port, text, environment));
-    if !failover_time.is_set() {
-        let why = "has no effect without --failover-time; add for example --failover-time 3s, or leave it out";
-        if given.is_some() {
-            faults.refuse(&[heartbeat_port], why);
-        }
-        if machine.is_set() {
-            faults.refuse(&[machine], why);
+    let given = flags.given_port(environment);
+    if !flags.asks_for_deputy() {
+        // In a pod they are for the default deputy, and may stay when a user turns that off.
+        if environment.pod_and_node_ip.is_none() {
+            let why = "has no effect without --failover-time; add for example --failover-time 4s, or leave it out";
+            if given.is_some() {
+                faults.refuse(&[heartbeat_port], why);
+            }
+            faults.refuse_if_set(&[machine], why);
         }
         return None;
     }
@@ -75,7 +93,16 @@ pub(super) fn parse_heartbeat(
         listen.set_ip(if is_ipv4 { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() });
     }
     let advertise = HostPort { host, port: listen.port() }.to_string().into();
-    Some(HeartbeatConfig { listen, advertise, machine: faults.read(machine).ok()? })
+    Some(HeartbeatConfig { listen, advertise, machine: parse_machine(flags, environment, faults).ok()? })
+}
+
+/// Pods in a sandbox, such as Kata or gVisor, have their own boot ids, but are lost with their node.
+pub(super) fn parse_machine(
+    flags: &DeputyFlags,
+    environment: &ProcessEnvironment,
+    faults: &mut Faults,
+) -> Result<Option<String>, AlreadyReported> {
+    Ok(faults.read(&flags.machine)?.or_else(|| environment.pod_and_node_ip.clone().map(|(_, node)| node)))
 }
 
 fn why_no_deputy(related: &RelatedFlags<'_>, lock: Option<&StoreDescription>) -> Option<&'static str> {
@@ -108,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_off_by_default_and_for_an_observer() {
+    fn it_is_off_without_the_addresses_of_a_pod_and_for_an_observer() {
         assert_eq!(config("").heartbeat, None);
         assert_eq!(config(&format!("{ON} --never-lead --advertise web-1")).heartbeat, None);
     }
@@ -120,7 +147,7 @@ mod tests {
         for (more, why) in [
             ("--lock queue", "--failover-time: cannot be used with --lock queue"),
             ("--lock file --lock-dir /tmp", "--failover-time: cannot be used with --lock file"),
-            ("--failover-time 1s", "choose at least 2s"),
+            ("--failover-time 999ms", "choose at least 1s"),
             ("--failover-time 3", "--failover-time: "),
             ("--lease-ttl 3s", "lower --failover-time or raise --lease-ttl"),
             ("--stop-timeout 10s -- true", "choose at most 1s400ms, or raise --failover-time"),

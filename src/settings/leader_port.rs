@@ -46,7 +46,9 @@ pub(super) fn parse_port(
     environment: &ProcessEnvironment,
     faults: &mut Faults,
 ) -> Option<LeaderPortConfig> {
-    let only_for_port = (!related.failover_time.is_set()).then_some(&*flags.advertise);
+    // The default deputy advertises the pod's address, so the component for a deputy may stay without a failover time.
+    let is_pod_ip = environment.pod_and_node_ip.as_ref().is_some_and(|(ip, _)| flags.advertise.text() == Some(ip));
+    let only_for_port = (!related.asks_for_deputy && !is_pod_ip).then_some(&*flags.advertise);
     let of_candidates = [&*flags.forward].into_iter().chain(only_for_port);
     let Some(given) = flags.leader_port.text().filter(|it| !is_of_a_service(&flags.leader_port, it, environment))
     else {

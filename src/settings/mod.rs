@@ -8,6 +8,7 @@ mod candidate;
 mod check;
 pub mod client;
 mod compat;
+mod default_deputy;
 pub mod environment;
 mod force_release;
 mod heartbeat;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use super::app_health::{parse_command_health_delay, parse_health};
 use super::candidate::parse_candidate;
 use super::compat::translate;
+use super::default_deputy::add_default_deputy;
 use super::environment::ProcessEnvironment;
 use super::heartbeat::parse_heartbeat;
 use super::labels::parse_pod_label;
@@ -82,7 +83,7 @@ impl Config {
 
         let candidate = candidate?;
         let store_flags = StoreFlags { lock: flags.lock.clone(), cluster: flags.label.pod.cluster.clone() };
-        let mut config = Self {
+        let config = Self {
             lock_flags: store_flags.of_lock(&lock?.election),
             election: ElectionConfig {
                 store: store?,
@@ -101,6 +102,7 @@ impl Config {
             telemetry: telemetry?,
             leader_port,
             heartbeat,
+            why_no_deputy: None,
             work: work?.0,
             compat,
             pod_label: pod_label?,
@@ -108,9 +110,15 @@ impl Config {
             log: log?,
             warnings: faults.take_warnings(),
         };
-        observe_without_election_label(&mut config, environment);
-        config.warnings.extend(warnings(&config));
-        Some(config)
+        config.completed(&flags, environment, faults)
+    }
+
+    /// Adds what depends on all other settings.
+    fn completed(mut self, flags: &RunFlags, environment: &ProcessEnvironment, faults: &mut Faults) -> Option<Self> {
+        observe_without_election_label(&mut self, environment);
+        add_default_deputy(&mut self, flags, environment, faults)?;
+        self.warnings.extend(warnings(&self));
+        Some(self)
     }
 }
 

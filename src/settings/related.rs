@@ -9,7 +9,7 @@ use crate::stores::settings::LockFlags;
 pub(super) struct RelatedFlags<'a> {
     pub(super) lock: &'a LockFlags,
     pub(super) part: &'a PartFlags,
-    pub(super) failover_time: &'a Setting,
+    pub(super) asks_for_deputy: bool,
     pub(super) http: &'a Setting,
 }
 

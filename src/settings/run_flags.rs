@@ -43,7 +43,7 @@ impl RunFlags {
         RelatedFlags {
             lock: &self.lock,
             part: &self.part,
-            failover_time: &self.deputy.failover_time,
+            asks_for_deputy: self.deputy.asks_for_deputy(),
             http: &self.http.http,
         }
     }

@@ -22,6 +22,7 @@ pub(crate) fn outside_a_cluster() -> ProcessEnvironment {
         host_name: "web-0".into(),
         pod_election: None,
         pod_is_of_job: false,
+        pod_and_node_ip: None,
         trial_etcd: None,
         has_term: false,
         has_failover_time: false,

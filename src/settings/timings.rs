@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::environment::{ProcessEnvironment, SESSION_TTL_VARIABLE};
-use crate::election::PING_INTERVAL;
 use crate::input::{AlreadyReported, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, flags, parse_duration};
 use crate::stores::contract::{LockAddress, StoreDescription};
 use crate::timings::{
@@ -15,7 +14,7 @@ const LEASE_RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 flags! {
     pub struct TimingFlags under "Timings (written as 15s, 500ms, 1m30s)" {
-        /// How long the leader lock lasts without a renewal: whole seconds from 2s to 1h. Without --failover-time,
+        /// How long the leader lock lasts without a renewal: whole seconds from 2s to 1h. Without a deputy,
         /// replacing a crashed leader takes up to this long. With etcd, a TTL below 8s can expire while the etcd
         /// members elect their own leader [default: 15s]
         lease_ttl: Flag<Duration> = Takes::duration().alias("ttl"),
@@ -35,7 +34,7 @@ flags! {
         /// [default: a fifth of the lease TTL (at least 500ms), so normally 3s]
         safety_margin: Flag<Duration> = Takes::duration(),
         /// How long a leader keeps leading after its connection to etcd breaks, though never beyond the lease TTL. With
-        /// 0s, the leader stops at once. The window does not apply while the leader has a deputy (see --failover-time)
+        /// 0s, the leader stops at once. If you set --failover-time, the window does not apply while the leader has a deputy
         /// [default: 5s]
         reconnect_window: Flag<Duration> = Takes::duration(),
         /// The longest time for which the application may rely on a 200 response from /leader. A leader that steps down
@@ -50,7 +49,7 @@ flags! {
 }
 
 /// `--stop-timeout` and `--failover-time`, which only a sidecar has.
-type SidecarFlags<'a> = Option<(&'a Setting, &'a Flag<Duration>)>;
+type SidecarFlags<'a> = Option<(&'a Setting, &'a Flag<Option<Duration>>)>;
 
 pub(super) fn parse_timings(
     flags: &TimingFlags,
@@ -59,6 +58,9 @@ pub(super) fn parse_timings(
     faults: &mut Faults,
 ) -> Option<Timings> {
     let mut unread: Vec<Setting> = Vec::new();
+    let failover_time = of_sidecar.and_then(|(_, flag)| {
+        faults.read(flag).inspect_err(|AlreadyReported| unread.push(Setting::clone(flag))).ok()??
+    });
     let mut read = |flag: &Flag<Duration>| {
         faults.read(flag).inspect_err(|AlreadyReported| unread.push(Setting::clone(flag))).ok()?
     };
@@ -71,7 +73,7 @@ pub(super) fn parse_timings(
         answer_validity: read(&flags.answer_validity),
         drain_timeout: read(&flags.drain_timeout),
         stop_time,
-        failover_time: of_sidecar.and_then(|(_, failover_time)| read(failover_time)),
+        failover_time,
         session_ttl: read(&flags.session_ttl),
         least_margin: Duration::ZERO,
     };
@@ -98,7 +100,7 @@ pub(super) fn parse_timings(
 /// No answer outlasts the deputy's promise. A client that does not read `valid_for_ms` would not notice a shorter one.
 fn check_validity_with_deputy(flags: &TimingFlags, timings: &Timings, faults: &mut Faults) {
     let Some(promise) = timings.promise().filter(|_| flags.answer_validity.is_set()) else { return };
-    let most = promise.failover_time.saturating_sub(promise.margin + promise.stop_time + PING_INTERVAL);
+    let most = promise.failover_time.saturating_sub(promise.margin + promise.stop_time + promise.ping_interval());
     let within_margin = if flags.safety_margin.is_set() { most } else { promise.margin.max(ANSWER_VALIDITY_DEFAULT) };
     if timings.answer_validity() > most {
         let why = format!(

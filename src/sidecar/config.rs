@@ -10,7 +10,7 @@ use crate::health::{AppHealthConfig, ProbeConfig};
 use crate::heartbeat::HeartbeatConfig;
 use crate::ids::Priority;
 use crate::leader_port::LeaderPortConfig;
-use crate::pod::{LabelOffReason, PodLabelConfig};
+use crate::pod::{LabelOffReason, OwnPod, PodLabelConfig};
 use crate::survey::TrialEtcd;
 use crate::telemetry::logs::LogConfig;
 use crate::work::WorkConfig;
@@ -40,6 +40,8 @@ pub struct Config {
     pub leader_port: Option<LeaderPortConfig>,
     /// The heartbeat port; `None`: this sidecar has no deputy and is none.
     pub heartbeat: Option<HeartbeatConfig>,
+    /// What the default deputy has given way to.
+    pub why_no_deputy: Option<String>,
     /// The command of `bellwether exec` and the hooks; `None`: neither is set.
     pub work: Option<WorkConfig>,
     /// `--compat`: the sidecar that this one replaces.
@@ -59,6 +61,28 @@ impl Config {
     #[must_use]
     pub const fn is_copy(&self) -> bool {
         matches!(self.pod_label, PodLabelConfig::Off(LabelOffReason::NoElectionLabel))
+    }
+
+    /// This sidecar's pod, if a setting needs the permission to read it.
+    #[must_use]
+    pub fn readable_pod(&self) -> Option<&OwnPod> {
+        match (&self.pod_label, &self.app_health) {
+            (PodLabelConfig::On(label), _) => Some(&label.pod),
+            (PodLabelConfig::Off(_), Some(AppHealthConfig::Pod(health))) => Some(&health.pod),
+            (PodLabelConfig::Off(_), Some(AppHealthConfig::Probed(_)) | None) => None,
+        }
+    }
+
+    /// The heartbeat port, if it is that of the default deputy.
+    #[must_use]
+    pub fn default_heartbeat(&self) -> Option<&HeartbeatConfig> {
+        self.heartbeat.as_ref().filter(|_| !self.election.timings.asks_for_deputy())
+    }
+
+    /// Goes on without the default deputy.
+    pub fn drop_deputy(&mut self, why: String) {
+        (self.heartbeat, self.why_no_deputy) = (None, Some(why));
+        self.election.timings = self.election.timings.without_deputy();
     }
 
     /// Whether this is `bellwether exec`. Then stdout and the signals are for the command.

@@ -3,8 +3,10 @@
 
 mod config;
 mod error;
+mod heartbeat_port;
 mod locks;
 mod pod_reports;
+mod random;
 mod rollout_gate;
 mod start;
 pub mod state_dir;
@@ -22,8 +24,8 @@ use tracing::{info, warn};
 pub use self::config::{Config, Preference};
 pub use self::error::SidecarError;
 use self::locks::SidecarLocks;
+use self::random::random;
 use self::rollout_gate::FirstProbe;
-use self::start::random;
 use self::state_dir::StateDir;
 use crate::api::{HttpError, Shared};
 use crate::clock;
@@ -46,8 +48,8 @@ use crate::work::{OrphanReaper, Work};
 ///
 /// # Errors
 /// When the sidecar cannot start, or one of its tasks has ended: see [`SidecarError`].
-pub async fn run(config: Config) -> Result<Option<u8>, SidecarError> {
-    start::start(&config).await?.run(&config).await
+pub async fn run(mut config: Config) -> Result<Option<u8>, SidecarError> {
+    start::start(&mut config).await?.run(&config).await
 }
 
 /// An input that wakes the main loop for one turn.

@@ -4,26 +4,25 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::sync::Arc;
 
 use futures_util::future::OptionFuture;
-use ring::error::Unspecified;
-use ring::rand::{SecureRandom as _, SystemRandom};
-use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
+use super::heartbeat_port::open_heartbeat_port;
 use super::locks::SidecarLocks;
+use super::random::random;
 use super::rollout_gate::{FirstProbe, RolloutGate};
-use super::state_dir::{BOOT_ID, StateDir};
+use super::state_dir::StateDir;
 use super::{Config, Preference, Process, SidecarError};
 use crate::api::{
     BoundServer, HttpError, LocalApi, Shared, SidecarInfo, StoreClients, Telemetry, follow_jobs,
-    install_sigcont_handler, listen_on, raise_open_file_limit,
+    install_sigcont_handler, raise_open_file_limit,
 };
 use crate::clock;
 use crate::driver::{Election, ElectionConfig};
-use crate::election::{AppHealthCheck, HeartbeatKey, Participation, Peer, Recovery, Settings};
+use crate::election::{AppHealthCheck, Participation, Recovery, Settings};
 use crate::health::{AppHealthConfig, AppProbes, CommandProbes};
-use crate::heartbeat::{Heartbeat, HeartbeatConfig};
+use crate::heartbeat::{Heartbeat, SilentLeader};
 use crate::ids::{Address, Nonce};
 use crate::input::HumanDuration;
 use crate::jobs::Jobs;
@@ -38,17 +37,15 @@ use crate::work::{OrphanReaper, Work};
 /// Resignations that wait for the loop, which handles each in microseconds. Further ones are refused.
 const COMMANDS_MAX: usize = 4;
 
-pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
-    let me = &config.election;
+pub(super) async fn start(config: &mut Config) -> Result<Process, SidecarError> {
     let signals = listen_for_signals(config).map_err(SidecarError::Signals)?;
     let mut state_dir = StateDir::of(config).await?;
-    let local_api = LocalApi::bind(&config.http).await?;
-    let (port_files, api_files) = raise_file_limit(config, &local_api);
-    let local_api = local_api.with_more_files(api_files);
+    let (local_api, port_files) = bind_local_api(config).await?;
     let telemetry = Telemetry::bind(config.telemetry).await?;
     let bound_port = OptionFuture::from(config.leader_port.as_ref().map(BoundPort::bind)).await.transpose()?;
-    let (peer, heartbeat_port) =
-        OptionFuture::from(config.heartbeat.as_ref().map(bind_heartbeat)).await.transpose()?.unzip();
+    let (peer, heartbeat_port) = open_heartbeat_port(config).await?.unzip();
+    let (config, me) = (&*config, &config.election);
+    let silent_leader = SilentLeader::new(me.timings.lease_ttl());
     let nonce = Nonce(random()?);
     let lock = me.store.lock(&me.identity, nonce, &me.timings)?;
     let work = Work::new(config.work.as_ref(), me, locked_files(state_dir.as_ref(), lock.sign_of_life())?)?;
@@ -60,7 +57,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
     let heartbeat = heartbeat_port.zip(key).zip(metrics.heartbeat_refusals());
     let (commander, commands) = mpsc::channel(COMMANDS_MAX);
-    let info = SidecarInfo::of(me, &config.http, config.compat, config.is_copy());
+    let info = SidecarInfo::of(me, &config.http, config.compat, config.is_copy(), config.why_no_deputy.clone());
     let jobs = Jobs::of_sidecar(&*me.store, &me.identity);
     let locks = SidecarLocks::start(me, random()?, Arc::clone(&metrics));
     locks.client.set_health(config.app_health.is_none());
@@ -77,12 +74,14 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     listeners.extend(follower.map(PodFollower::run));
     let first_probe = start_gate(config, &shared, state_dir.as_ref(), &pod_label, &mut listeners);
     let first_view = Arc::clone(&election.views().borrow());
-    let leader_port =
-        bound_port.map(|port| port.serve(me.name(), Arc::clone(&shared), &metrics, first_view, port_files));
+    let leader_port = bound_port.map(|port| {
+        port.serve(me.name(), Arc::clone(&shared), &metrics, first_view, port_files, silent_leader.clone())
+    });
+    let silent_leader = leader_port.is_some().then_some(silent_leader);
     Ok(Process {
         suspicion: start_warnings(config, &election, &pod_label, reader, &mut listeners),
         election,
-        heartbeat: heartbeat.map(|((port, key), refusals)| Heartbeat::start(port, key, refusals)),
+        heartbeat: heartbeat.map(|((port, key), refusals)| Heartbeat::start(port, key, refusals, silent_leader)),
         pod_label,
         own_pod: if let PodLabelConfig::On(label) = &config.pod_label { Some(label.pod.name.clone()) } else { None },
         work,
@@ -175,11 +174,8 @@ fn start_warnings(
 }
 
 fn follower_of_own_pod(config: &Config) -> Option<PodFollower> {
-    match (&config.pod_label, &config.app_health) {
-        (PodLabelConfig::On(label), _) => Some(PodFollower::new(&label.pod, label.asked)),
-        (PodLabelConfig::Off(_), Some(AppHealthConfig::Pod(health))) => Some(PodFollower::new(&health.pod, false)),
-        (PodLabelConfig::Off(_), Some(AppHealthConfig::Probed(_)) | None) => None,
-    }
+    let is_asked_for = matches!(&config.pod_label, PodLabelConfig::On(label) if label.asked);
+    config.readable_pod().map(|pod| PodFollower::new(pod, is_asked_for))
 }
 
 fn start_probes(config: &Config, recovery: &Recovery, follower: Option<&mut PodFollower>) -> AppProbes {
@@ -187,22 +183,16 @@ fn start_probes(config: &Config, recovery: &Recovery, follower: Option<&mut PodF
     AppProbes::start(resumed.as_ref().or(config.app_health.as_ref()), follower)
 }
 
-/// Each process has a key of its own, so a standby that means an earlier one is refused.
-async fn bind_heartbeat(config: &HeartbeatConfig) -> Result<(Peer, TcpListener), SidecarError> {
-    let boot_id = || std::fs::read_to_string(BOOT_ID).map_err(SidecarError::NoBootId);
-    let peer = config.peer(HeartbeatKey(random_bytes()?), &config.machine.clone().map_or_else(boot_id, Ok)?);
-    Ok((peer, listen_on(config.listen, "--heartbeat-port").await?))
-}
-
-/// Returns how many files the leader port may open, and how many more the local API.
-fn raise_file_limit(config: &Config, local_api: &BoundServer) -> (u64, u64) {
+/// Also raises the limit of open files, and returns how many of them the leader port may open.
+async fn bind_local_api(config: &Config) -> Result<(BoundServer, u64), SidecarError> {
+    let local_api = LocalApi::bind(&config.http).await?;
     let for_port = if config.leader_port.is_some() { leader_port::FILES_WANTED } else { 0 };
     let for_api: u64 = local_api.addresses().iter().map(|_| LocalApi::MORE_FILES_PER_ADDRESS).sum();
     let allowed = raise_open_file_limit(for_port + for_api).unwrap_or_else(|error| {
         warn!(%error, "cannot raise the limit of open files: fewer connections are possible");
         0
     });
-    (allowed.min(for_port), allowed.saturating_sub(for_port))
+    Ok((local_api.with_more_files(allowed.saturating_sub(for_port)), allowed.min(for_port)))
 }
 
 /// Writes the first line of the log: the version, the election, the addresses of the listeners and of the store.
@@ -232,6 +222,10 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
         app_health = config.app_health.as_ref().map(ToString::to_string),
         "{begins}"
     );
+    if let Some(why) = &config.why_no_deputy {
+        let lease_ttl = HumanDuration(config.election.timings.lease_ttl());
+        info!("running without a deputy, because {why}; replacing a lost leader can take the lease TTL of {lease_ttl}");
+    }
 }
 
 fn candidate_info(config: &Config, shared: &Shared) -> CandidateInfo {
@@ -271,14 +265,4 @@ fn api_server_use(config: &Config) -> ApiServerUse {
     } else {
         ApiServerUse::Nothing
     }
-}
-
-pub(super) fn random() -> Result<u64, SidecarError> {
-    random_bytes().map(u64::from_ne_bytes)
-}
-
-fn random_bytes<const COUNT: usize>() -> Result<[u8; COUNT], SidecarError> {
-    let mut bytes = [0; COUNT];
-    SystemRandom::new().fill(&mut bytes).map_err(|Unspecified| SidecarError::NoRandomness)?;
-    Ok(bytes)
 }

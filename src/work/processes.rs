@@ -1,5 +1,6 @@
 //! Processes by their ids: find descendants, send signals, reap.
 
+use std::collections::BTreeMap;
 use std::ffi::CStr;
 use std::fs;
 use std::io;
@@ -143,14 +144,18 @@ pub(super) fn descendants_of(ancestor: Pid) -> io::Result<Vec<ProcessStat>> {
 }
 
 /// Those of `others` that descend from `ancestor`.
-pub(super) fn family_of(ancestor: Pid, mut others: Vec<ProcessStat>) -> Vec<ProcessStat> {
+pub(super) fn family_of(ancestor: Pid, others: Vec<ProcessStat>) -> Vec<ProcessStat> {
+    // A kill waits for this, so it must not take one pass over all processes for each descendant.
+    let mut children_of: BTreeMap<Pid, Vec<ProcessStat>> = BTreeMap::new();
+    for process in others {
+        children_of.entry(process.parent).or_default().push(process);
+    }
     let mut family = Vec::new();
     let mut parents = vec![ancestor];
     while let Some(parent) = parents.pop() {
-        let (children, rest): (Vec<_>, Vec<_>) = others.into_iter().partition(|process| process.parent == parent);
+        let children = children_of.remove(&parent).unwrap_or_default();
         parents.extend(children.iter().map(|child| child.pid));
         family.extend(children);
-        others = rest;
     }
     family
 }

@@ -227,7 +227,7 @@ fn status_reads_the_oldest_sidecar_and_ignores_what_a_newer_one_changes() {
     });
     assert!(table_of(&body).contains("\nLeader    web-0, term 7, epoch 0\n"));
 
-    let unused = ["/leading", "/valid_for_ms", "/version", "/jeopardy_episodes", "/timings"];
+    let unused = ["/leading", "/valid_for_ms", "/version", "/jeopardy_episodes"];
     for field in unused.into_iter().chain(["/candidates/0/epoch", "/endpoints/0/version"]) {
         *body.pointer_mut(field).expect("the body has this field") = json!(["another type"]);
     }

@@ -221,7 +221,7 @@ impl Trial {
             Step::WarnedOnce(worker, text) => self.warned_once(worker, text)?,
             Step::Advised(worker) => self.is_advised(worker)?,
             Step::NotLogged(worker, text) => self.has_not_logged(worker, text)?,
-            Step::Cancelled(worker) => self.exits_after(worker, "cancelled", "")?,
+            Step::Cancelled(worker) => self.is_cancelled(worker)?,
             Step::Returns(worker) => self.exits_after(worker, "returned", "")?,
             Step::Skips(worker) => self.exits_after(worker, "skipped", "")?,
             Step::Raises(worker, error, text) => self.exits_after(worker, &format!("error {error}"), text)?,
@@ -381,6 +381,14 @@ impl Trial {
         let event = self.first(worker, |event| !event.is("valid") || event.at > time)?;
         ensure!(event.is("valid"), Unexpected(event.text));
         Ok(())
+    }
+
+    /// On the JVM, a loss and a cancellation are both an interrupt, so a call whose hold a stall has ended campaigns again.
+    fn is_cancelled(&mut self, worker: Worker) -> Result<()> {
+        let result = self.exits_after(worker, "cancelled", "");
+        let has_lost = self.runner == Runner::Java && self.actor(worker)?.program.stderr().contains("the hold is lost");
+        ensure!(result.is_ok() || !has_lost, Unexpected("told of a loss".into()));
+        result
     }
 
     fn exits_after(&mut self, worker: Worker, beginning: &str, text: &str) -> Result<()> {

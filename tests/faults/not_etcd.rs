@@ -2,8 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use anyhow::{Context as _, Result, ensure};
-use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
+use anyhow::{Result, ensure};
 use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer, etcd_binary};
 use support::group::SidecarGroup;
 use support::ports::free_loopback_address;
@@ -75,11 +74,7 @@ async fn with_the_corrupt_alarm_a_standby_says_why_a_dead_leaders_lock_stays() -
     group.join("standby")?;
     let lead = group.elect("leader")?;
 
-    let mut operator = etcd.any_client().await?;
-    let member = operator.status().await?.header().context("an answer without a header")?.member_id();
-    let mut of_member = AlarmOptions::new();
-    of_member.with_member(member);
-    operator.alarm(AlarmAction::Activate, AlarmType::Corrupt, Some(of_member.clone())).await?;
+    etcd.set_corrupt(true).await?;
     group.sidecar("leader")?.kill9()?;
     group.restart_with("standby", &[])?;
     group.wait_for_log("standby", "CORRUPT alarm")?;
@@ -88,7 +83,7 @@ async fn with_the_corrupt_alarm_a_standby_says_why_a_dead_leaders_lock_stays() -
     let raised = group.sidecar("standby")?.metric("bellwether_etcd_alarm{alarm=\"corrupt\"}")?;
     ensure!(raised == Some(1.0), "{raised:?}");
 
-    operator.alarm(AlarmAction::Deactivate, AlarmType::Corrupt, Some(of_member)).await?;
+    etcd.set_corrupt(false).await?;
     let next = group.wait_for_next_term(&lead)?;
     ensure!(next.name == "standby");
     group.end()?;

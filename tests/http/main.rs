@@ -10,6 +10,7 @@ mod browsers;
 mod check;
 mod client;
 mod compat;
+mod crowds;
 mod events;
 mod leader;
 mod locks;

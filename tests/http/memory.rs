@@ -12,13 +12,15 @@ use crate::sidecar::leading;
 
 fn start(store: &LockStore, flags: &[&str]) -> Result<Sidecar> {
     bellwether::api::raise_open_file_limit(4096)?;
-    let sidecar = Sidecar::start(&store.sidecar(env!("CARGO_BIN_EXE_bellwether"), &"a".repeat(63)).with(flags))?;
+    // `BELLWETHER_BIN` names another build, to compare figures.
+    let binary = std::env::var_os("BELLWETHER_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_bellwether").into());
+    let sidecar = Sidecar::start(&store.sidecar(binary, &"a".repeat(63)).with(flags))?;
     sidecar.wait_until_leading()?;
     Ok(sidecar)
 }
 
 /// Without the pages of the program, which are far more in a debug build.
-fn kib_of(sidecar: &Sidecar) -> Result<usize> {
+pub fn kib_of(sidecar: &Sidecar) -> Result<usize> {
     let status = std::fs::read_to_string(format!("/proc/{}/status", sidecar.pid()))?;
     let value = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("there is no RssAnon")?;
     Ok(value.trim_end_matches("kB").trim().parse()?)
@@ -48,7 +50,7 @@ fn waiters(sidecar: &Sidecar, count: u32, name: impl Fn(u32) -> String) -> Resul
 }
 
 /// A 503 asks for the same request again.
-fn post(client: &mut HttpClient, target: &str) -> Result<serde_json::Value> {
+pub fn post(client: &mut HttpClient, target: &str) -> Result<serde_json::Value> {
     let answer =
         wait_for_some(target, || Ok(Some(client.request("POST", target, &[])?).filter(|it| it.status != 503)))?;
     ensure!(answer.status == 200, "{target}: {}", answer.text());
@@ -110,17 +112,25 @@ async fn among_many_connections_each_request_is_answered_however_its_bytes_arriv
 }
 
 mod soak {
+    use support::crowd::{Crowd, until_answered};
     use support::etcd::EtcdOptions;
-    use support::figure;
     use support::sidecar::Lock;
+    use support::sidecar::memory::Memory;
+    use support::{HttpResponse, Wait, figure};
 
     use super::*;
 
-    /// The number in the last column of this row of the manual's table, in KiB.
-    fn documented(row: &str) -> Result<usize> {
+    const GROUPS: usize = 64;
+    const JOBS: usize = 1000;
+    const WAITERS: u32 = 1000;
+    /// The limit of a listener's connections, and that of waiting requests.
+    const CONNECTIONS: usize = 1024;
+
+    /// The number in the last column of this row of the manual's table, in bytes.
+    fn documented(row: &str) -> Result<u64> {
         let page = include_str!("../../docs/benchmarks.md");
         let line = page.lines().find(|line| line.starts_with(&format!("| {row}"))).context("there is no such row")?;
-        Ok(line.rsplit('|').nth(1).context("the row has no cells")?.trim().parse::<usize>()? * 1024)
+        Ok(line.rsplit('|').nth(1).context("the row has no cells")?.trim().parse::<u64>()? << 20)
     }
 
     fn join(client: &mut HttpClient, group: usize, owner: usize, of: usize) -> Result<usize> {
@@ -128,47 +138,117 @@ mod soak {
         Ok(list["shards"].as_array().map_or(0, Vec::len))
     }
 
-    /// Memory that one step has freed serves the next, so the sums are checked and not the steps.
-    fn measure(store: &LockStore) -> Result<()> {
-        let sidecar = start(store, &["--lease-ttl", "1h"])?;
-        let (mut client, mut sum, mut last) = (HttpClient::new(sidecar.http(), PATIENCE), 0, 0);
-        let mut check = |row: &str| {
-            let kib = kib_of(&sidecar)?;
-            sum += documented(row)?;
-            figure(row, format!("{} KiB more", kib.saturating_sub(std::mem::replace(&mut last, kib))));
-            ensure!(kib <= sum, "with {row} it has {kib} KiB, and the manual says {sum}");
-            Ok(())
+    fn take(name: usize) -> String {
+        format!("/locks/{name:0200}?owner={name:0128}&valid_for=1h&pid=4194304&program={name:064}")
+    }
+
+    fn expect(response: &HttpResponse, statuses: &[u16]) -> Result<()> {
+        ensure!(statuses.contains(&response.status), "{}: {}", response.status, response.text());
+        Ok(())
+    }
+
+    fn long_polls(sidecar: &Sidecar, count: u32) -> Result<Vec<TcpStream>> {
+        let version = sidecar.leader()?.1["version"].as_str().context("there is a version")?.to_owned();
+        let poll = |_each| {
+            let mut socket = TcpStream::connect(sidecar.http())?;
+            let target = format!("/leader?wait=5m&seen={version}&valid_for=0s");
+            socket.write_all(request("GET", &target, &["Host: localhost"]).as_bytes())?;
+            Ok(socket)
         };
-        check("an idle sidecar")?;
-        for group in 0..64 {
-            wait_for("it has all shards of a group", || Ok(join(&mut client, group, 0, 160)? == 160))?;
+        let polls = (0..count).map(poll).collect::<Result<_>>()?;
+        let series = r#"bellwether_http_open_streams{kind="polls"}"#;
+        wait_for("all polls wait", || Ok(sidecar.metric(series)? == Some(count.into())))?;
+        Ok(polls)
+    }
+
+    /// Each job starts, is renewed and ends. The other clients read all lists meanwhile.
+    fn run_all_jobs(sidecar: &Sidecar, crowd: &mut Crowd) -> Result<()> {
+        let run = "run=0b0b6f0e-1111-4111-8111-000000000001";
+        let start = format!("?{run}&every=24h&ttl=1h");
+        for (query, statuses) in
+            [(&start, &[200][..]), (&start, &[200]), (&format!("/end?{run}&exit_code=0"), &[200, 409])]
+        {
+            crowd.each(|number, client| match number.checked_sub(JOBS) {
+                None => expect(&until_answered(client, "POST", &format!("/once/{number:063}{query}"))?, statuses),
+                Some(0) => expect(&until_answered(client, "GET", "/once")?, &[200]),
+                Some(1) => sidecar.metrics().map(drop),
+                Some(_) => expect(&client.get("/leader")?, &[200]),
+            })?;
         }
-        check("10,240 shards")?;
-        for (group, owner) in (0..64).flat_map(|group| (1..16).map(move |owner| (group, owner))) {
-            join(&mut client, group, owner, 160)?;
-        }
-        check("each 1,024 members")?;
-        for name in 0..10_000 {
-            let process = format!("pid=4194304&program={name:064}");
-            post(&mut client, &format!("/locks/{name:0200}?owner={name:0128}&valid_for=1h&wait=1m&{process}"))?;
-        }
-        check("10,000 locks")?;
-        // Waiters count towards the 10,000.
-        for name in 9000..10_000 {
-            ensure!(client.request("DELETE", &format!("/locks/{name:0200}?owner={name:0128}"), &[])?.status == 204);
-        }
-        let _waiting = waiters(&sidecar, 1000, |name| format!("{name:0200}"))?;
-        check("1,024 requests that wait")?;
-        let _idle = connections(sidecar.http(), 1024, "/status")?;
-        check("1,024 idle connections")
+        Ok(())
+    }
+
+    /// Memory that one step has freed serves the next, so the sums are checked and not the steps. All names have their
+    /// greatest length. The leader has the default timings.
+    async fn all_limits_at_once(lock: Lock) -> Result<()> {
+        let (locks, of) = if lock == Lock::Lease { (2000, 2048 / GROUPS) } else { (10_000, 10_240 / GROUPS) };
+        let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+        let sidecar = &start(&store, &["--session-ttl", "1h"])?;
+        let (term, mut sum, mut exceeded) = (sidecar.wait_until_leading()?, 0, Vec::new());
+        let mut check = |row: &'static str, peak: Memory| {
+            sum += documented(row)?;
+            let [heap, buffers, allowed] = [peak.heap, peak.buffers, sum].map(|bytes| bytes >> 10);
+            let sockets = peak.sockets;
+            figure(&format!("{lock}, with {row}"), format!("{heap} + {buffers} KiB of {allowed}, {sockets} sockets"));
+            exceeded.extend((peak.bytes() > sum).then_some(row));
+            anyhow::Ok(())
+        };
+        check("an idle sidecar", Memory::of(sidecar)?)?;
+
+        let mut groups = Crowd::connect(sidecar.http(), GROUPS)?;
+        let has_all = |group, client: &mut HttpClient| {
+            let slowly = Wait::SELDOM.within(10 * PATIENCE).every(PATIENCE / 90);
+            slowly.until("it has all shards of a group", || Ok(join(client, group, 0, of)? == of))
+        };
+        check("10,240 shards", Memory::peak(sidecar, || groups.each(has_all))?.0)?;
+        let join_all =
+            |group, client: &mut HttpClient| (1..16).try_for_each(|it| join(client, group, it, of).map(drop));
+        check("each 1,024 members", Memory::peak(sidecar, || groups.each(join_all))?.0)?;
+        let take_all = |first, client: &mut HttpClient| {
+            (first..locks).step_by(GROUPS).try_for_each(|name| post(client, &take(name)).map(drop))
+        };
+        check("10,000 locks", Memory::peak(sidecar, || groups.each(take_all))?.0)?;
+
+        // Waiters count towards the limit of locks.
+        let free = locks - usize::try_from(WAITERS)?;
+        groups.each(|first, client| {
+            let target = |name| format!("/locks/{name:0200}?owner={name:0128}");
+            let mut names = (free + first..locks).step_by(GROUPS);
+            names.try_for_each(|name| expect(&until_answered(client, "DELETE", &target(name))?, &[204]))
+        })?;
+        drop(groups);
+        let _waiters = waiters(sidecar, WAITERS, |name| format!("{name:0200}"))?;
+        let _polls = long_polls(sidecar, u32::try_from(CONNECTIONS)? - WAITERS)?;
+        check("1,024 requests that wait", Memory::of(sidecar)?)?;
+
+        let mut crowd = Crowd::connect(sidecar.http(), CONNECTIONS)?;
+        let renew = |number, client: &mut HttpClient| post(client, &take(number % free));
+        check("1,024 connections", Memory::peak(sidecar, || crowd.each(renew))?.0)?;
+        check("1,000 jobs", Memory::peak(sidecar, || run_all_jobs(sidecar, &mut crowd))?.0)?;
+
+        assert_eq!(sidecar.metric("bellwether_locks_waiting")?, Some(WAITERS.into()));
+        assert_eq!(sidecar.wait_until_leading()?, term);
+        assert_eq!(exceeded, [""; 0], "the sidecar needs more than the manual says");
+        Ok(())
     }
 
     #[tokio::test]
-    async fn all_limits_at_once_need_no_more_memory_than_the_manual_says() -> Result<()> {
-        for lock in [Lock::Etcd, Lock::File] {
-            figure("the store", lock);
-            measure(&LockStore::start(lock, EtcdOptions::fast()).await?)?;
-        }
-        Ok(())
+    async fn all_limits_at_once_in_etcd() -> Result<()> {
+        all_limits_at_once(Lock::Etcd).await
+    }
+
+    #[tokio::test]
+    async fn all_limits_at_once_in_leases() -> Result<()> {
+        all_limits_at_once(Lock::Lease).await
+    }
+
+    #[tokio::test]
+    async fn all_limits_at_once_in_postgres() -> Result<()> {
+        all_limits_at_once(Lock::Postgres).await
+    }
+
+    #[tokio::test]
+    async fn all_limits_at_once_in_files() -> Result<()> {
+        all_limits_at_once(Lock::File).await
     }
 }

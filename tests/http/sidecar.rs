@@ -153,6 +153,7 @@ impl Sidecar {
         })
         .map_err(|faults| anyhow::anyhow!("{faults:?}"))?;
         let about = SidecarInfo {
+            why_no_deputy: None,
             identity: Identity::new(ME),
             election: "default/web".into(),
             part: Participation::Candidate,

@@ -5,6 +5,7 @@ mod application;
 mod check;
 mod claims;
 mod conflicts;
+mod declared_ports;
 mod deletion_cost;
 mod diagnosis;
 mod event_causes;

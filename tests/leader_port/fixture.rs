@@ -52,8 +52,17 @@ impl Replica {
     }
 
     pub fn without_application(options: SidecarOptions) -> Result<Self> {
+        Self::listening_on("127.0.0.1", options)
+    }
+
+    /// For a sidecar that advertises another address of the loopback interface.
+    pub fn on_all_addresses(options: SidecarOptions) -> Result<Self> {
+        Self::listening_on("0.0.0.0", options)
+    }
+
+    fn listening_on(host: &str, options: SidecarOptions) -> Result<Self> {
         let (port, application) = (free_loopback_address()?, free_loopback_address()?);
-        let mut options = options.with(&["--leader-port", &port.to_string()]);
+        let mut options = options.with(&["--leader-port", &format!("{host}:{}", port.port())]);
         if !options.arguments.iter().any(|flag| flag == "--never-lead") {
             options = options.with(&["--forward", &application.port().to_string()]);
             options = options.with_env("BELLWETHER_ADVERTISE", "127.0.0.1");

@@ -18,7 +18,7 @@ use crate::scenario::{POLL_INTERVAL, Scenario};
 use crate::watching::{LEADER, name_of};
 
 pub const TWO_NODES: [&str; 2] = ["--values", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/deputy-values.yaml")];
-/// Longer than the manual's 3 s, because a busy machine can stall a pod for that long.
+/// Longer than the default, because a busy machine can stall a pod for that long.
 const WITH_DEPUTY: [&str; 2] = ["--set", "timings.failoverTime=8s,timings.leaseTtl=5m"];
 /// Longer than the default lease.
 const SHORT_OUTAGE: Duration = Duration::from_secs(17);

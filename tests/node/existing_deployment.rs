@@ -73,7 +73,7 @@ impl Team {
         self.scenario.wait_for("the label", || Ok(Some(self.shell(&check)?).filter(|it| it.contains(" leader"))))?;
         let name = leader["metadata"]["name"].as_str().context("a pod has a name")?;
         let metrics = self.shell(&format!("kubectl exec {name} -c web -- wget -qO- http://127.0.0.1:4041/metrics"))?;
-        for (timing, seconds) in [("failover_time", 3), ("lease_ttl", 15)] {
+        for (timing, seconds) in [("failover_time", 4), ("lease_ttl", 15)] {
             let series = format!(r#"{{timing="{timing}",election="web"}} {seconds}"#);
             ensure!(metrics.lines().any(|line| line.trim_end_matches(".0").ends_with(&series)), "{metrics}");
         }

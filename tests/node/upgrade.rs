@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use support::kubernetes::helm::HelmOutput;
 use support::{released, skip};
 
-use crate::deputy::{TWO_NODES, an_upgrade_turns_the_deputy_on};
+use crate::deputy::{TWO_NODES, an_upgrade_turns_the_deputy_on, wait_for_deputy};
 use crate::rollouts::HANDOVERS_MAX;
 use crate::scenario::{POLL_INTERVAL, Scenario};
 
@@ -18,6 +18,7 @@ fn an_upgrade_from_the_latest_release_and_its_rollback_never_have_two_leaders() 
     replaces_the_leader(&scenario, |it| it.upgrade(&["--reuse-values", "--set", "podAnnotations.chart=new"]))?;
     scenario.title = "upgrade from the latest release";
     replaces_the_leader(&scenario, |it| it.upgrade(&["--reuse-values", "--set", "image.tag="]))?;
+    wait_for_deputy(&scenario)?;
     scenario.title = "rollback to the latest release";
     replaces_the_leader(&scenario, |it| it.helm(&["rollback", "demo", "1", "--wait"]))?;
     an_upgrade_turns_the_deputy_on(&mut scenario)

@@ -3,6 +3,7 @@
 
 mod commands;
 mod crontabs;
+mod crowds;
 mod every_store;
 mod faults;
 mod fixture;

@@ -76,6 +76,7 @@ impl PartlySentEvent {
     async fn new() -> Self {
         let validity = TimingsRequest { answer_validity: Some(Duration::ZERO), ..TimingsRequest::default() };
         let info = SidecarInfo {
+            why_no_deputy: None,
             identity: Identity::new("web-1"),
             election: "default/web".into(),
             part: Participation::Candidate,

@@ -18,9 +18,9 @@ use super::output::print;
 use super::running_sidecar::RunningSidecar;
 use super::variables::misspelt;
 use crate::election::Participation;
-use crate::health::{AppHealthConfig, check_application};
+use crate::health::check_application;
 use crate::input::{ConfigFault, Faults, Flags as _, variable};
-use crate::pod::{PodLabelConfig, check_label};
+use crate::pod::check_label;
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{CheckFlags, CommandFlags, RunFlags};
 use crate::sidecar::Config;
@@ -72,13 +72,22 @@ pub async fn run(
         Some(sidecar) => (&sidecar.flags, sidecar.command.as_ref()),
         None => (&flags.run, command_if_given(&flags.run, command, &mut found)),
     };
-    let Some(config) = check_settings(run, command, &mut found) else {
+    let Some(mut config) = check_settings(run, command, &mut found) else {
         print(&report::render(format, &found, None));
         return Ok(Exit::Configuration);
     };
+    let at_address = SidecarAtAddress::ask(&config).await;
+    match at_address
+        .as_ref()
+        .filter(|it| it.is_of(&config) && config.default_heartbeat().is_some())
+        .and_then(|sidecar| sidecar.why_no_deputy.clone())
+    {
+        Some(why) => config.drop_deputy(why),
+        None => config.yield_to_declared_port().await,
+    }
     let me = &config.election;
     let request = me.check_request(timeout);
-    let at_address = SidecarAtAddress::ask(&config).await;
+    let no_deputy = config.why_no_deputy.as_deref().or(at_address.as_ref().and_then(|it| it.lack_of_deputy(&config)));
     // Another process may have another PATH, and that one has started already.
     if running.is_none() {
         found.0.extend(start::check(&config, at_address.as_ref()).await.0);
@@ -94,7 +103,7 @@ pub async fn run(
         own.report(sidecars.iter().any(|sidecar| sidecar.has(run, command)), &mut store);
     }
     found.0.extend([store, label, advertise, health].into_iter().flat_map(|part| part.0));
-    let outlook = Outlook::of(me.timings.lease_ttl(), &in_force.unwrap_or(me.timings), me.lock());
+    let outlook = Outlook::of(me.timings.lease_ttl(), &in_force.unwrap_or(me.timings), me.lock(), no_deputy);
     print(&report::render(format, &found, Some(&outlook)));
     Ok(if found.has_failed() { Exit::No } else { Exit::Done })
 }
@@ -184,11 +193,7 @@ fn check_settings(run: &RunFlags, command: Option<&CommandFlags>, found: &mut Fi
 
 /// The Lease, the label and the pod's health all use the same API server.
 fn api_server(config: &Config) -> Option<&ApiServerAccess> {
-    match (&config.pod_label, &config.app_health) {
-        (PodLabelConfig::On(label), _) => Some(&label.pod.api_server),
-        (_, Some(AppHealthConfig::Pod(health))) => Some(&health.pod.api_server),
-        (PodLabelConfig::Off(_), Some(AppHealthConfig::Probed(_)) | None) => config.election.lock().api_server(),
-    }
+    config.readable_pod().map_or_else(|| config.election.lock().api_server(), |pod| Some(&pod.api_server))
 }
 
 /// After a failure, the later steps would only repeat it.
@@ -206,7 +211,8 @@ async fn check_store(store: &dyn Store, request: &CheckRequest, lock_flags: &str
 async fn check_advertise(config: &Config, timeout: Duration) -> Findings {
     let mut found = Findings::default();
     let of_port = || Some(config.leader_port.as_ref()?.advertise.as_ref()?.as_str());
-    let address = config.heartbeat.as_ref().map(|heartbeat| &*heartbeat.advertise).or_else(of_port);
+    let asked_for = config.heartbeat.as_ref().filter(|_| config.default_heartbeat().is_none());
+    let address = asked_for.map(|heartbeat| &*heartbeat.advertise).or_else(of_port);
     if let Some((host, _port)) = address.and_then(|address| address.rsplit_once(':')) {
         found.resolve(Topic::Advertise, "--advertise", (host, 0), timeout).await;
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hyper::Method;
 use serde::Deserialize;
 
-use crate::api::HttpListen;
+use crate::api::{DeputyBody, HttpListen};
 use crate::cli::ask::ask;
 use crate::election::{LeaderEvidence, PodFault, WorkStatus};
 use crate::health::HostPort;
@@ -29,6 +29,8 @@ pub(super) struct SidecarAtAddress {
     worker: Option<String>,
     pod_fault: Option<String>,
     blocked: Option<String>,
+    deputy: Option<DeputyBody>,
+    pub(super) why_no_deputy: Option<String>,
 }
 
 impl SidecarAtAddress {
@@ -47,6 +49,11 @@ impl SidecarAtAddress {
     pub(super) fn is_of(&self, config: &Config) -> bool {
         let me = &config.election;
         self.election == me.lock().election.to_string() && self.identity == me.identity.as_str()
+    }
+
+    /// Why it leads without a deputy, although it wants one.
+    pub(super) fn lack_of_deputy(&self, config: &Config) -> Option<&'static str> {
+        self.deputy.as_ref().filter(|_| self.is_of(config) && config.heartbeat.is_some())?.why_missing()
     }
 
     /// Unless the checked flags are `its_own`, they may be the fix for its fault.

@@ -57,7 +57,10 @@ fn addresses(config: &Config) -> impl Iterator<Item = (&'static str, HttpListen)
     let ports = [
         ("--telemetry", Some(config.telemetry)),
         ("--leader-port", config.leader_port.as_ref().map(|it| it.listen)),
-        ("--heartbeat-port", config.heartbeat.as_ref().map(|it| it.listen)),
+        (
+            "--heartbeat-port",
+            config.heartbeat.as_ref().filter(|_| config.default_heartbeat().is_none()).map(|it| it.listen),
+        ),
     ];
     let ports = ports.into_iter().filter_map(|(flag, address)| Some((flag, HttpListen::Tcp(address?))));
     config.http.listen.iter().map(|address| ("--http", address.clone())).chain(ports)

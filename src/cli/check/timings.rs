@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::election::LockKind;
-use crate::input::HumanDuration;
+use crate::input::{HumanDuration, printable};
 use crate::stores::contract::StoreDescription;
 use crate::timestamps::millis;
 use crate::timings::Timings;
@@ -37,32 +37,34 @@ struct Range {
 
 impl Outlook {
     /// A leader renews and leads with the timings that are `in_force`. Standbys wait for the whole `lease` of the settings.
-    pub(super) fn of(lease: Duration, in_force: &Timings, store: &StoreDescription) -> Self {
+    /// `no_deputy` says why the leader lacks the deputy that it would usually have.
+    pub(super) fn of(lease: Duration, in_force: &Timings, store: &StoreDescription, no_deputy: Option<&str>) -> Self {
         Self {
-            failover: failover(lease, in_force, store),
+            failover: failover(lease, in_force, store, no_deputy),
             store_outage: store_outage(in_force, store.kind()),
             worst_case: worst_case(lease, in_force, store),
         }
     }
 }
 
-fn failover(lease: Duration, timings: &Timings, store: &StoreDescription) -> Estimate {
+fn failover(lease: Duration, timings: &Timings, store: &StoreDescription, no_deputy: Option<&str>) -> Estimate {
     let range = if store.folder().is_some() {
         // The kernel reports the crash at once, but the last response is still valid.
         Range::new(timings.answer_validity(), timings.answer_validity())
-    } else if let Some(promise) = timings.promise() {
+    } else if let Some(promise) = timings.promise().filter(|_| no_deputy.is_none()) {
         Range::new(promise.failover_time, promise.failover_time)
     } else {
         Range::after_renewal(lease, timings)
     };
-    Estimate { range, message: format!("a crashed leader is replaced after {range}") }
+    let remark = no_deputy.map_or_default(|why| format!("; there is no deputy, because {}", printable(why)));
+    Estimate { range, message: format!("a crashed leader is replaced after {range}{remark}") }
 }
 
 fn store_outage(timings: &Timings, kind: LockKind) -> Estimate {
     let leads_for = timings.right();
     let (range, window) = (Range::after_renewal(leads_for, timings), timings.reconnect_window());
     let mut message = format!("the leader survives an outage of the store for {range}");
-    if matches!(kind, LockKind::Etcd(_)) && timings.promise().is_none() && window < leads_for {
+    if matches!(kind, LockKind::Etcd(_)) && !timings.asks_for_deputy() && window < leads_for {
         message = format!("{message}, or for {} if its connection to etcd breaks", HumanDuration(window));
     }
     Estimate { range, message }

@@ -78,7 +78,7 @@ fn stated_interval(flags: &RunFlags) -> Option<Duration> {
 /// For a lock that is missing, and so names no lease from which the default would follow.
 fn effective_interval(flags: &RunFlags) -> Option<Duration> {
     let lease_ttl = Faults::default().read(&flags.timings.lease_ttl).ok()?;
-    stated_interval(flags).or(lease_ttl.map(|ttl| default_keepalive_interval(ttl, flags.deputy.failover_time.is_set())))
+    stated_interval(flags).or(lease_ttl.map(|ttl| default_keepalive_interval(ttl, flags.deputy.asks_for_deputy())))
 }
 
 fn say(line: &str) {

@@ -120,8 +120,10 @@ impl StatusReport {
     }
 }
 
-fn deputy_line(DeputyBody { identity, state }: &DeputyBody) -> String {
-    let Some(identity) = identity else { return "none, so a lost leader costs its whole lease".into() };
+fn deputy_line(deputy @ DeputyBody { identity, state }: &DeputyBody) -> String {
+    let Some(identity) = identity else {
+        return format!("none, so a lost leader costs its whole lease: {}", deputy.why_missing().unwrap_or_default());
+    };
     let remarks = [
         (DeputyState::SameMachine, ", on the leader's machine"),
         (DeputyState::Unfit, ", which does not reach the store or whose pod ends soon"),

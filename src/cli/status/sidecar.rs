@@ -12,7 +12,7 @@ use super::{jobs, locks};
 use crate::api::{EndpointBody, LeaderBody, StatusBody, StoredStatusBody};
 use crate::cli::ask::{AskError, ask};
 use crate::election::{LeaderEvidence, NotLeading, PodFault, WorkStatus};
-use crate::input::shell_word;
+use crate::input::{HumanDuration, shell_word};
 use crate::named::Named as _;
 use crate::settings::{ApiAddress, SidecarQuery};
 use crate::stores::contract::ElectionName;
@@ -240,6 +240,10 @@ fn notes(body: &StatusBody, line: ListState<'_>, evidence: LeaderEvidence) -> Ve
         // The line of the leader says it.
         (LeaderEvidence::Renewing | LeaderEvidence::Silent | LeaderEvidence::Nobody | LeaderEvidence::Unseen, _) => None,
     });
+    notes.extend(body.why_no_deputy.as_ref().map(|why| {
+        let (me, lease_ttl) = (&body.summary.identity, HumanDuration(Duration::from_millis(body.timings.lease_ttl_ms)));
+        format!("{me} runs without a deputy, because {why}; its loss as the leader would cost up to {lease_ttl}")
+    }));
     notes.extend(body.endpoints.iter().filter_map(endpoint_note));
     notes
 }

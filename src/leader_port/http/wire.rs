@@ -11,8 +11,9 @@ use bellwether_framing::queue::Queue;
 use tokio::io::{AsyncReadExt as _, AsyncWrite};
 use tokio::time::timeout;
 
+use crate::api::set_reset_on_close;
 use crate::clock;
-use crate::leader_port::socket::{Socket, acknowledged, end_writing, set_reset_on_close};
+use crate::leader_port::socket::{Socket, acknowledged, end_writing};
 
 /// How long a peer gets to take the last bytes, or to send more of what nobody reads.
 pub(super) const LINGER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,4 +1,4 @@
-//! Metrics of the deputy. They exist only with `--failover-time`.
+//! Metrics of the deputy. They exist only in a sidecar with a heartbeat port.
 
 use prometheus::{IntCounter, IntCounterVec, IntGaugeVec};
 use strum::{IntoStaticStr, VariantArray};
@@ -36,11 +36,13 @@ pub(super) struct DeputyMetrics {
     dismissals: IntCounterVec,
     releases: IntCounter,
     refusals: Refusals,
+    is_asked_for: bool,
 }
 
 impl DeputyMetrics {
-    pub(super) fn new(factory: &MetricFactory<'_>) -> Result<Self, prometheus::Error> {
+    pub(super) fn new(factory: &MetricFactory<'_>, is_asked_for: bool) -> Result<Self, prometheus::Error> {
         let metrics = Self {
+            is_asked_for,
             state: factory.gauges(
                 "bellwether_deputy_state",
                 "While this candidate leads, 1 for the state of its deputy, else 0.",
@@ -79,7 +81,10 @@ impl DeputyMetrics {
     }
 
     pub(super) fn set(&self, view: &View, leads: bool) {
-        let state = leads.then(|| DeputyState::of(view.deputy.as_ref()));
+        // Alerts fire for these states, and the lack of the default deputy is no fault.
+        let is_shown =
+            |state: &DeputyState| self.is_asked_for || !matches!(state, DeputyState::Missing | DeputyState::Unfit);
+        let state = leads.then(|| DeputyState::of(view.deputy.as_ref())).filter(is_shown);
         for &each in DeputyState::VARIANTS {
             self.state.with_label_values(&[each.as_str()]).set(i64::from(Some(each) == state));
         }
@@ -87,7 +92,7 @@ impl DeputyMetrics {
 }
 
 impl Metrics {
-    /// `None` without `--failover-time`.
+    /// `None` without a heartbeat port.
     pub fn heartbeat_refusals(&self) -> Option<Refusals> {
         self.deputy.as_ref().map(|deputy| deputy.refusals.clone())
     }

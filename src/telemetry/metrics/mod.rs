@@ -149,7 +149,7 @@ impl Metrics {
             terms: TermMetrics::new(&factory)?,
             jobs: JobMetrics::new(&factory)?,
             locks: OnceLock::new(),
-            deputy: timings.promise().map(|_| DeputyMetrics::new(&factory)).transpose()?,
+            deputy: timings.promise().map(|_| DeputyMetrics::new(&factory, timings.asks_for_deputy())).transpose()?,
             api_server: ApiServerMetrics::new(&factory, api_server)?,
             registry: registry.clone(),
         };
@@ -188,6 +188,7 @@ impl Metrics {
     }
 
     /// Counts a notice.
+    #[expect(clippy::too_many_lines, reason = "it has one line for each notice")]
     pub fn observe(&self, notice: &Notice) {
         match notice {
             Notice::Transition { to, reason, .. } => {
@@ -221,6 +222,7 @@ impl Metrics {
             | Notice::StandbySlow { .. }
             | Notice::DeputyWithoutStore(_)
             | Notice::DeputyGivesUp
+            | Notice::FailoverSlowed(_)
             | Notice::DeputyDelaysStop(_)
             | Notice::LeaderWithoutHeartbeat(_)
             | Notice::LeaseNotRaisedYet { .. }

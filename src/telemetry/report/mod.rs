@@ -53,9 +53,9 @@ pub struct Reporter {
     /// The name of the lock's store in log lines.
     store: &'static str,
     epoch: u64,
-    lease_ttl: Duration,
-    /// `--failover-time` is set.
+    /// This candidate wants a deputy when it leads.
     has_deputies: bool,
+    deputy: deputy::DeputyLog,
     endpoints: Vec<String>,
     stdout: Box<dyn Write + Send>,
     /// Whether the leader in the last notice was this candidate. Then the lines about its transitions already report
@@ -105,8 +105,8 @@ impl Reporter {
             lock_key: config.lock().key().cloned(),
             store: config.lock().title,
             epoch: config.epoch.0,
-            lease_ttl: config.timings.lease_ttl(),
             has_deputies: config.timings.promise().is_some(),
+            deputy: deputy::DeputyLog::new(&config.timings),
             endpoints: config.lock().endpoints().to_vec(),
             stdout,
             led: false,
@@ -141,6 +141,7 @@ impl Reporter {
     }
 
     /// Logs `notice`, which happened at `now`.
+    #[expect(clippy::too_many_lines, reason = "it has one line for each notice")]
     pub fn report(&mut self, notice: &Notice, now: ClockReading) {
         match notice {
             Notice::Transition { from, to, reason, term } => {
@@ -164,18 +165,19 @@ impl Reporter {
             Notice::DrainCutShort(reason) => transition::drain_cut_short(*reason),
             Notice::CommandFailed => debug!("counting a failure of the command"),
             Notice::WorkerBack => info!("the leader's work runs again"),
-            Notice::DeputyNamed { deputy, shares_machine } => deputy::named(deputy, *shares_machine, self.lease_ttl),
-            Notice::DeputyDismissed { deputy, why } => deputy::dismissed(deputy, *why),
-            Notice::DeputyMissing { after } => deputy::missing(*after, self.lease_ttl),
-            Notice::StandbySlow { standby, penalty } => deputy::slow(standby, *penalty),
-            Notice::DeputyWithoutStore(deputy) => deputy::without_store(deputy, self.lease_ttl),
-            Notice::DeputyGivesUp => deputy::gives_up(self.lease_ttl),
+            Notice::DeputyNamed { deputy, shares_machine } => self.deputy.named(deputy, *shares_machine),
+            Notice::DeputyDismissed { deputy, why } => self.deputy.dismissed(deputy, *why),
+            Notice::DeputyMissing { after } => self.deputy.missing(*after),
+            Notice::StandbySlow { standby, penalty } => self.deputy.slow(standby, *penalty),
+            Notice::DeputyWithoutStore(deputy) => self.deputy.without_store(deputy),
+            Notice::DeputyGivesUp => self.deputy.gives_up(),
+            Notice::FailoverSlowed(time) => deputy::slowed(*time),
             Notice::DeputyDelaysStop(longest) => deputy::delays_stop(*longest),
-            Notice::LeaderWithoutHeartbeat(leader) => deputy::not_wanted(leader),
-            Notice::LeaseNotRaisedYet { lease, remaining } => deputy::short_lease(*lease, *remaining, self.lease_ttl),
+            Notice::LeaderWithoutHeartbeat(leader) => self.deputy.not_wanted(leader),
+            Notice::LeaseNotRaisedYet { lease, remaining } => self.deputy.short_lease(*lease, *remaining),
             Notice::LeaseNotLoweredYet { lease, remaining } => deputy::long_lease(*lease, *remaining),
             Notice::ClaimHindered(why) => warn!("this candidate cannot claim the lock: {}", printable(&why.sentence())),
-            Notice::HeartbeatFailed { address, why } => deputy::unreachable(address, why, self.lease_ttl),
+            Notice::HeartbeatFailed { address, why } => self.deputy.unreachable(address, why),
             Notice::ReleasingForLeader(leader) => deputy::releasing(leader),
             Notice::EtcdFailed { endpoint, operation, kind, message } => {
                 self.etcd_failed(*endpoint, *operation, *kind, message, now.boot);

@@ -73,7 +73,7 @@ pub(super) fn why_ended(reason: Reason) -> &'static str {
             "it could not renew its lock in time: the store did not respond, or this sidecar was paused"
         }
         Reason::StreamEnded => "it lost its connection to the store, and could not renew its lock in time",
-        Reason::PromiseEnded => "it could reach neither its deputy nor the store in time",
+        Reason::PromiseEnded => "it could reach neither its deputy nor the store in time, or this sidecar was paused",
         Reason::ClockJumped => "its clock has jumped, as after a pause of its machine",
         Reason::LockDeleted => "its lock is gone: it has expired, or another client has deleted it",
         Reason::LockOverwritten => "another client has overwritten the lock",

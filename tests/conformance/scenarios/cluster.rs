@@ -114,6 +114,8 @@ pub async fn a_stopped_leader_is_replaced_and_learns_of_it(
     trace.add_line(format!("a stopped member is silent: {}", silent == Err(CallErrorKind::Timeout)));
     let next = etcd.leader().await?;
     trace.add_line(format!("another leads {}", next != old));
+    // The header of a keep-alive has the new raft term only when the member has applied an entry of that term.
+    expect_answer(etcd, "web-0", next, Call::ReadOwnKeys).await?;
     trace.log_keep_alive(etcd, next, LEASE).await?;
     expect_answer(etcd, "web-1", next, Call::Revoke { lease: LEASE }).await?;
     etcd.continue_process(old).await?;

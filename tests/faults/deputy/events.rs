@@ -13,7 +13,7 @@ use support::sidecar::{Lock, LockStore};
 use support::{Moment, Sidecar, figure, wait_for, wait_until};
 use tempfile::NamedTempFile;
 
-use super::{Election, FAILOVER_TIME, with_value};
+use super::{Election, FAILOVER_TIME};
 use crate::fixture::BINARY;
 
 /// Longer than a promise and than the reconnect window.
@@ -182,7 +182,7 @@ mod slow {
     use anyhow::Context as _;
     use etcd_client::Permission;
     use support::etcd::security::LOCK_KEY;
-    use support::{Direction, Flow, Proxy};
+    use support::{Direction, Flow};
 
     use super::*;
 
@@ -207,19 +207,8 @@ mod slow {
         a_stopping_deputy_releases_for_a_leader_without_the_store
     );
 
-    /// The leader `a` reaches the store through the proxy.
-    async fn three_with_a_proxy(lock: Lock) -> Result<(Election, Proxy)> {
-        let mut election = Election::on(lock, None).await?;
-        let (redirected, to_store) = election.store.behind_proxy()?;
-        let flags = redirected.chunks(2);
-        election.join("a", |options| flags.fold(options, |options, flag| with_value(options, &flag[0], &flag[1])))?;
-        election.group.elect("a")?;
-        ["b", "c"].into_iter().try_for_each(|name| election.join(name, |options| options))?;
-        Ok((election, to_store))
-    }
-
     async fn a_leader_that_receives_nothing_is_replaced(lock: Lock) -> Result<()> {
-        let (mut election, to_store) = three_with_a_proxy(lock).await?;
+        let (mut election, to_store) = Election::of_three_with_a_proxy(lock).await?;
         let (lead, _) = election.leader_and_deputy()?;
         // A request that is still under way would hold back the dismissal.
         wait_until(Moment::now().after(Duration::from_secs(2)));
@@ -230,7 +219,7 @@ mod slow {
     }
 
     async fn a_stopping_deputy_releases_for_a_leader_without_the_store(lock: Lock) -> Result<()> {
-        let (mut election, to_store) = three_with_a_proxy(lock).await?;
+        let (mut election, to_store) = Election::of_three_with_a_proxy(lock).await?;
         let (lead, deputy) = election.leader_and_deputy()?;
         to_store.cut_and_refuse();
         election.group.sidecar(&deputy)?.signal(Signal::SIGTERM)?;

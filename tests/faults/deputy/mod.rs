@@ -1,10 +1,12 @@
 //! An election with a deputy. Unless a test sets a lease, none ends during it, so each failover is the deputy's.
 
+mod bad_days;
 mod events;
 mod names;
 mod port;
 mod postgres;
 mod random;
+mod soak;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -45,6 +47,17 @@ impl Election {
         let group = SidecarGroup::new(BINARY, Vec::new(), &[&store.arguments(), &NEVER_EXPIRES, &flags]);
         let group = group.without(protection).polled_every(Duration::from_millis(20));
         Self { group, ports: BTreeMap::new(), store }
+    }
+
+    /// The leader `a` reaches the store through the proxy.
+    async fn of_three_with_a_proxy(lock: Lock) -> Result<(Self, Proxy)> {
+        let mut election = Self::on(lock, None).await?;
+        let (redirected, to_store) = election.store.behind_proxy()?;
+        let flags = redirected.chunks(2);
+        election.join("a", |options| flags.fold(options, |options, flag| with_value(options, &flag[0], &flag[1])))?;
+        election.group.elect("a")?;
+        ["b", "c"].into_iter().try_for_each(|name| election.join(name, |options| options))?;
+        Ok((election, to_store))
     }
 
     fn join(&mut self, name: &str, change: impl FnOnce(SidecarOptions) -> SidecarOptions) -> Result<()> {

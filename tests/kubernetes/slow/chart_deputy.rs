@@ -43,6 +43,26 @@ fn only_a_candidate_opens_the_port_and_older_values_give_the_default() -> Result
     Ok(())
 }
 
+#[test]
+fn the_default_passes_two_addresses_unless_it_is_off_or_the_sidecar_could_take_a_declared_port() -> Result<()> {
+    let declared = "containers[0].name=web,containers[0].image=web,containers[0].ports[0].containerPort=4043";
+    let without_label = format!("{declared},label.enabled=false");
+    for (values, is_passed) in [
+        (&["--set", "heartbeat=null,timings.failoverTime=null"][..], true),
+        (&["--set", declared], true),
+        (&["--set", &without_label], false),
+        (&["--set", "election.neverLead=true"], false),
+        (&["--set", "timings.failoverTime=off"], false),
+        (&["--set", "timings.failoverTime=false"], false),
+    ] {
+        let sidecar = native_sidecar(&[&["--set", "etcd.endpoints={http://etcd:2379}"], values].concat())?.to_string();
+        ensure!(["_POD_IP", "_NODE_IP"].map(|it| sidecar.contains(it)) == [is_passed; 2], "{values:?}: {sidecar}");
+        // The sidecar of 0.6.0 refuses `off`, and a heartbeat port without a failover time.
+        ensure!(!sidecar.to_lowercase().contains("failover") && !sidecar.contains("eartbeat"), "{sidecar}");
+    }
+    Ok(())
+}
+
 /// A policy cuts all traffic that no policy allows, in each direction that it names.
 #[test]
 fn a_network_policy_has_only_the_directions_that_the_values_name() -> Result<()> {

@@ -3,15 +3,15 @@
 mod peer;
 mod streams;
 
-use std::fs;
 use std::io::Write as _;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::socket::{setsockopt, sockopt};
 use support::sidecar::LockStore;
+use support::sidecar::memory::Memory;
 use support::{Moment, figure, skip, wait_for};
 
 use crate::fixture::{BINARY, HTTP, Replica, TCP};
@@ -24,32 +24,9 @@ const HTTP_LIMIT_BYTES: u64 = 384 << 20;
 const SOCKET_BYTES: u64 = 4 << 10;
 const PROGRAM_BYTES: u64 = 10 << 20;
 
-/// What a container's limit counts of a sidecar.
-#[derive(Clone, Copy)]
-struct Memory {
-    sockets: u64,
-    /// The bytes in the buffers of these sockets.
-    buffers: u64,
-    heap: u64,
-}
-
-impl Memory {
-    fn of(replica: &Replica) -> Result<Self> {
-        let pid = replica.sidecar.pid();
-        let sockets = String::from_utf8(Command::new("ss").arg("-tmpHO").output()?.stdout)?;
-        let own = sockets.lines().filter(|line| line.contains(&format!("pid={pid},")));
-        let fields =
-            own.clone().filter_map(|line| line.split_once("skmem:(")).flat_map(|(_, fields)| fields.split(','));
-        let buffers = fields.filter_map(|field| field.strip_prefix(['r', 'w', 'f'])?.parse::<u64>().ok()).sum();
-        let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let heap = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("the kernel shows it")?;
-        let heap = heap.trim_end_matches("kB").trim().parse::<u64>()? << 10;
-        Ok(Self { sockets: own.count().try_into()?, buffers, heap })
-    }
-
-    fn since(self, before: Self) -> u64 {
-        self.sockets * SOCKET_BYTES + self.buffers + self.heap.saturating_sub(before.heap)
-    }
+/// What a container's limit counts more than `before`.
+fn growth(now: Memory, before: Memory) -> u64 {
+    now.sockets * SOCKET_BYTES + now.buffers + now.heap.saturating_sub(before.heap)
 }
 
 /// What this machine lacks for these tests. It also raises the limit of open files.
@@ -68,7 +45,7 @@ fn stalled_connections_fit(protocol: [&str; 2], chart_limit: u64) -> Result<()> 
     }
     let store = LockStore::file()?;
     let (leader, standby) = Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&protocol))?;
-    let (application, mut ends, before) = (Application::of(&leader)?, Vec::new(), Memory::of(&leader)?);
+    let (application, mut ends, before) = (Application::of(&leader)?, Vec::new(), Memory::of(&leader.sidecar)?);
     for _ in 0..PLACES {
         let client = End::sending(standby.port, "PUT / HTTP/1.1\r\nhost: web\r\ncontent-length: 999999999\r\n\r\n")?;
         let (mut end, _) = application.request()?;
@@ -89,8 +66,8 @@ fn stalled_connections_fit(protocol: [&str; 2], chart_limit: u64) -> Result<()> 
     })?;
     for replica in [&leader, &standby] {
         replica.wait_for_metric("open_connections", PLACES)?;
-        let now = Memory::of(replica)?;
-        let (all, buffers) = (now.since(before) + PROGRAM_BYTES, now.buffers);
+        let now = Memory::of(&replica.sidecar)?;
+        let (all, buffers) = (growth(now, before) + PROGRAM_BYTES, now.buffers);
         figure(
             &format!("{protocol:?}, {}", replica.sidecar.identity()),
             format!("{} MiB, {} in buffers", all >> 20, buffers >> 20),

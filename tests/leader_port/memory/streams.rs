@@ -9,7 +9,7 @@ use support::sidecar::LockStore;
 use support::{Moment, Wait, figure, skip};
 
 use super::peer::{FRAME_BYTES_MAX, HUGE_WINDOW, Messages, Peer, Stream, field};
-use super::{HTTP_LIMIT_BYTES, Memory, PLACES, PROGRAM_BYTES, lacks};
+use super::{HTTP_LIMIT_BYTES, Memory, PLACES, PROGRAM_BYTES, growth, lacks};
 use crate::fixture::{BINARY, HTTP, Replica};
 
 /// When nothing has moved for this long, all buffers are full.
@@ -100,7 +100,7 @@ impl Scene {
         let (listener, port) = (TcpListener::bind(leader.application)?, standby.port);
         listener.set_nonblocking(true)?;
         listen(&listener, Backlog::MAXCONN)?;
-        let before = [Memory::of(&leader)?, Memory::of(&standby)?];
+        let before = [Memory::of(&leader.sidecar)?, Memory::of(&standby.sidecar)?];
         let replicas = [(leader, before[0]), (standby, before[1])];
         let mut scene =
             Self { shape, replicas, listener, clients: Vec::new(), applications: Vec::new(), _store: store };
@@ -195,8 +195,8 @@ impl Scene {
         let limit = (HTTP_LIMIT_BYTES - PROGRAM_BYTES) * u64::try_from(self.shape.streams)? / u64::from(PLACES);
         let mut most = 0;
         for (replica, before) in &self.replicas {
-            let now = Memory::of(replica)?;
-            let (all, name) = (now.since(*before), replica.sidecar.identity());
+            let now = Memory::of(&replica.sidecar)?;
+            let (all, name) = (growth(now, *before), replica.sidecar.identity());
             figure(&format!("{name}, {when}"), format!("{} MiB, {} in buffers", all >> 20, now.buffers >> 20));
             most = most.max(all);
         }

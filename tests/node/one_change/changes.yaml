@@ -26,7 +26,7 @@
     etcd.auth.userKey: [password]
     etcd.auth.passwordKey: [username]
     etcd.auth.user: [web, nobody]
-    timings.failoverTime: [5s, "", 1ms]
+    timings.failoverTime: [5s, "off", 1ms]
     timings.leaseTtl: [30s, 1s]
     timings.sessionTtl: [20s, 1ms]
     timings.keepaliveInterval: [1s, 1h]
@@ -74,7 +74,7 @@
     admissionPolicy.allowedKeys: [[team]]
     admissionPolicy.allAccounts: [false]
     leaderPort.enabled: [true]
-- begins: {election: {epoch: 1}, timings: {failoverTime: ""}}
+- begins: {election: {epoch: 1}}
   changes:
     election.epoch: [0]
     lock.kind: [queue]
@@ -119,7 +119,7 @@
     election.name: [renamed]
     election.epoch: [1]
     timings.leaseTtl: [30s, 10s]
-    timings.failoverTime: [""]
+    timings.failoverTime: ["off"]
     timings.safetyMargin: [5s]
     rbac.jobs: [true]
     rbac.locks: [true]

@@ -60,18 +60,17 @@ pub(super) async fn take_or_keep(
     let RequestKind::Take { of, wait, valid_for } = kind else {
         return Ok(respond(&shared, &name, shared.locks.ask(request).await));
     };
-    if wait.is_zero() {
-        return Ok(respond(&shared, &name, take(&shared, request).await));
-    }
-    let Some(slot) = shared.push_slots.take(PushKind::Locks) else {
-        // A free lock needs no place to wait.
+    let slot = (!wait.is_zero()).then(|| shared.push_slots.take(PushKind::Locks)).flatten();
+    // A free lock needs no place to wait.
+    let lacks_place = slot.is_none() && !wait.is_zero();
+    let kind = if lacks_place { RequestKind::Take { of, wait: Duration::ZERO, valid_for } } else { kind };
+    let waiting = WaitingTake::new(&http, "/locks/", async move {
+        let reply = take(&shared, Request { kind, ..request }).await;
         let reply =
-            take(&shared, Request { kind: RequestKind::Take { of, wait: Duration::ZERO, valid_for }, ..request }).await;
-        let reply = if matches!(reply, Reply::Held(_)) { Reply::Refused(NO_PLACE.into()) } else { reply };
-        return Ok(respond(&shared, &name, reply));
-    };
-    let waiting =
-        WaitingTake::new(&http, "/locks/", async move { respond(&shared, &name, take(&shared, request).await) });
+            if lacks_place && matches!(reply, Reply::Held(_)) { Reply::Refused(NO_PLACE.into()) } else { reply };
+        respond(&shared, &name, reply)
+    });
+    let Some(slot) = slot else { return Ok(pending.wait_for_store(waiting).await) };
     match pending.detach(Detached::WaitingTake(waiting, slot)).await {}
 }
 
@@ -79,10 +78,13 @@ pub(super) async fn release(
     State(shared): State<Arc<Shared>>,
     _allowed: Allowed,
     Name(name): Name,
-    uri: Uri,
+    Extension(pending): PendingExtension,
+    http: axum::http::Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
-    let request = Request { name: name.clone(), owner: read_release(&uri)?, kind: RequestKind::Release, process: None };
-    Ok(respond(&shared, &name, shared.locks.ask(request).await))
+    let request =
+        Request { name: name.clone(), owner: read_release(http.uri())?, kind: RequestKind::Release, process: None };
+    let response = async move { respond(&shared, &name, shared.locks.ask(request).await) };
+    Ok(pending.wait_for_store(WaitingTake::new(&http, "/locks/", response)).await)
 }
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response<Body>, Refusal> {

@@ -44,8 +44,9 @@ pub(in crate::api) async fn ask(
     // Without a place it waits as an ordinary request. That is short, and an answer at once would make the client spin.
     let slot = (!parameters.wait.is_zero()).then(|| shared.push_slots.take(PushKind::Locks)).flatten();
     let response = list_shards(shared, ShardRequest { group, owner, kind: ShardRequestKind::List(parameters) });
-    let Some(slot) = slot else { return Ok(response.await) };
-    match pending.detach(Detached::WaitingTake(WaitingTake::new(&http, "/shards/", response), slot)).await {}
+    let waiting = WaitingTake::new(&http, "/shards/", response);
+    let Some(slot) = slot else { return Ok(pending.wait_for_store(waiting).await) };
+    match pending.detach(Detached::WaitingTake(waiting, slot)).await {}
 }
 
 /// As with a lock, the obstacle may appear while the request waits.

@@ -6,13 +6,18 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::body::Body;
 use axum::extract::{FromRequestParts, Path, State};
 use axum::http::request::Parts;
-use axum::http::{Response, StatusCode, Uri, header};
+use axum::http::{Request, Response, StatusCode, header};
+use axum::response::IntoResponse;
+use futures_util::FutureExt as _;
 use serde::Serialize;
 
 use self::parameters::{read_ask, read_end};
+use crate::api::connection::PendingExtension;
+use crate::api::detached::WaitingTake;
 use crate::api::error::HttpError;
 use crate::api::job_requests::{in_time, late};
 use crate::api::query::{bad_request, truncated};
@@ -20,8 +25,9 @@ use crate::api::refusal::{Refusal, json, whole_seconds};
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
 use crate::election::{NotLeading, Participation};
+use crate::ids::Identity;
 use crate::jobs::{ASK_AGAIN, AnswerJson, CLAIM_IS_SENT, JobError, RunJson};
-use crate::once::{JobName, StartDecision};
+use crate::once::{Ending, JobName, RunId, StartDecision, StartRequest};
 
 /// How often the metrics of jobs are read from the store: as often as Prometheus scrapes by default.
 const METRICS_INTERVAL: Duration = Duration::from_mins(1);
@@ -53,8 +59,18 @@ impl FromRequestParts<Arc<Shared>> for Job {
     }
 }
 
-pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: Uri) -> Result<Response<Body>, Refusal> {
-    let ask = read_ask(&uri, shared.now().wall)?;
+pub(super) async fn ask(
+    State(shared): State<Arc<Shared>>,
+    Job(job): Job,
+    Extension(pending): PendingExtension,
+    http: Request<Body>,
+) -> Result<Response<Body>, Refusal> {
+    let ask = read_ask(http.uri(), shared.now().wall)?;
+    let response = decide(shared, job, ask).map(IntoResponse::into_response);
+    Ok(pending.wait_for_store(WaitingTake::new(&http, "/once/", response)).await)
+}
+
+async fn decide(shared: Arc<Shared>, job: JobName, ask: StartRequest) -> Result<Response<Body>, Refusal> {
     if shared.info.part == Participation::Observer {
         return Err(Refusal::new(
             StatusCode::FORBIDDEN,
@@ -69,13 +85,14 @@ pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
     let asker = shared.jobs.asker(&job, ask.run);
     let calls = {
         let (jobs, job, ask, start) = (Arc::clone(&shared.jobs), job.clone(), ask.clone(), Arc::clone(&start));
-        async move { jobs.ask(&job, &ask, obstacle.as_deref(), Some(&start.clients)).await }
+        // Without the box, each future that passes this one on would have room for a copy.
+        Box::pin(async move { jobs.ask(&job, &ask, obstacle.as_deref(), Some(&start.clients)).await })
     };
     let job_answer = shared.job_requests.carry_out(Arc::clone(&start), calls).await;
     let job_answer = job_answer.map_err(|error| {
         if error.is_final() {
             Refusal::new(StatusCode::FORBIDDEN, error.to_string())
-        } else if start.clients.is_claimed_for() && error == late() {
+        } else if start.clients.is_claimed_for() && [late(), JobError::NoTurn].contains(&error) {
             tracing::warn!(
                 %job,
                 %error,
@@ -104,11 +121,27 @@ pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
     Ok(response)
 }
 
-pub(super) async fn end(State(shared): State<Arc<Shared>>, Job(job): Job, uri: Uri) -> Result<Response<Body>, Refusal> {
-    let (run, taken_by, ending) = read_end(&uri)?;
+pub(super) async fn end(
+    State(shared): State<Arc<Shared>>,
+    Job(job): Job,
+    Extension(pending): PendingExtension,
+    http: Request<Body>,
+) -> Result<Response<Body>, Refusal> {
+    let (run, taken_by, ending) = read_end(http.uri())?;
+    let response = write_end(shared, job, run, taken_by, ending).map(IntoResponse::into_response);
+    Ok(pending.wait_for_store(WaitingTake::new(&http, "/once//end", response)).await)
+}
+
+async fn write_end(
+    shared: Arc<Shared>,
+    job: JobName,
+    run: RunId,
+    taken_by: Option<Identity>,
+    ending: Ending,
+) -> Result<Response<Body>, Refusal> {
     let _open = shared.running_jobs().open_request();
     let (jobs, name, start) = (Arc::clone(&shared.jobs), job.clone(), shared.job_requests.start(&job, run));
-    let calls = async move { jobs.end(&name, run, taken_by.as_ref(), ending).await };
+    let calls = Box::pin(async move { jobs.end(&name, run, taken_by.as_ref(), ending).await });
     let ended = shared.job_requests.carry_out(start, calls).await.map_err(|fault| not_known(&job, &fault))?;
     shared.running_jobs().forget(&job, run);
     let Some(record) = ended else {

@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use super::{CHECK_INTERVAL, CONNECTION_WINDOW_BYTES, SEND_BUFFER_BYTES, STREAM_WINDOW_BYTES};
+use crate::api::set_reset_on_close;
 use crate::clock;
 use crate::leader_port::buffers::Side;
 use crate::leader_port::http::answers::{Loss, warn_of};
@@ -31,7 +32,7 @@ use crate::leader_port::http::{IDLE_MAX, UPLOAD_TIMEOUT};
 use crate::leader_port::route::{Obstacle, Route};
 use crate::leader_port::router::Router;
 use crate::leader_port::slots::Slots;
-use crate::leader_port::socket::{Traffic, acknowledged, set_reset_on_close};
+use crate::leader_port::socket::{Traffic, acknowledged};
 use crate::time::Instant;
 
 /// How long the first upload of a link waits for its server's settings. Most send them at once.

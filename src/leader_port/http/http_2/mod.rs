@@ -26,10 +26,11 @@ use self::link::{Link, Seat};
 use super::answers::report_flood;
 use super::wire::{LINGER_TIMEOUT, Wire};
 use super::{GIVE_WAY_AFTER, HEAD_TIMEOUT, UPLOAD_TIMEOUT, give_way};
+use crate::api::set_reset_on_close;
 use crate::leader_port::route::{Obstacle, Route};
 use crate::leader_port::router::Router;
 use crate::leader_port::slots::Slot;
-use crate::leader_port::socket::{acknowledged, set_reset_on_close};
+use crate::leader_port::socket::acknowledged;
 
 /// How far one stream may send ahead.
 const STREAM_WINDOW_BYTES: u32 = 32 * 1024;

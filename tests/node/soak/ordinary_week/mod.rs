@@ -24,7 +24,7 @@ const LEASE_TTL: Duration = Duration::from_secs(15);
 /// Longer than the lease, so that the leader cannot survive it.
 const OUTAGE: Duration = Duration::from_secs(30);
 /// Seconds: the failover time, and one more for the release and the acquisition.
-const FAILOVER_MAX: f64 = 4.0;
+const FAILOVER_MAX: f64 = 5.0;
 /// Seconds: clearly less than the failover time, so the leader must have released the lock itself.
 const SWITCHOVER_MAX: f64 = 2.0;
 /// After an outage of the API server, Kubernetes' controllers can need this long to watch again, which would delay the next step.
@@ -44,7 +44,7 @@ fn on_a_lease() -> Result<()> {
 #[test]
 fn control_with_a_long_lease_the_work_does_not_resume_in_time() -> Result<()> {
     let mut week = Week::begin("control: a Lease of 1 min", |_| Ok(Store::Lease))?;
-    week.step("install", |week| week.install(&["--set=timings.leaseTtl=1m"]))?;
+    week.step("install", |week| week.install(&["--set=timings.leaseTtl=1m,timings.failoverTime=4s"]))?;
     let error = week.step("all replicas crash", crash_all).err().context("the work has resumed in time")?;
     ensure!(error.root_cause().to_string().contains("nobody worked"), error);
     Ok(())
