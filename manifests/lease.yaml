@@ -86,7 +86,7 @@ subjects:
     name: "lease-bellwether"
 ---
 # Routes to the pod with the leader's label. It does not stop a former leader from acting.
-#  * A lost node cannot remove the label from its pod. The next leader removes it as soon as it leads: after the lease (15 s). If it cannot,
+#  * A lost node cannot remove the label from its pod. The next leader removes it as soon as it leads. If it cannot,
 #    or if no replica can lead, the endpoint stays until Kubernetes marks the node as lost: 40 to 50 s.
 #  * Established connections are not cut when the label moves to another pod.
 #  * While no replica leads, no pod has the label: connections are refused, or time out.
@@ -214,6 +214,11 @@ spec:
               value: "bellwether"
             - name: BELLWETHER_STATE_DIR
               value: "/run/bellwether-state"
+            # With these two addresses, a deputy is the default: docs/deputy.md.
+            - name: BELLWETHER_POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - name: BELLWETHER_NODE_IP
+              valueFrom: {fieldRef: {fieldPath: status.hostIP}}
             - name: BELLWETHER_TELEMETRY
               value: "[::]:4041"
             - name: BELLWETHER_LOG_FORMAT

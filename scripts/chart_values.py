@@ -44,7 +44,7 @@ The descriptions use these terms, and [the glossary](glossary.md) explains the o
   you pass to the library chart.
 * The *leader lock* is the record that the leader holds and keeps renewing. It is kept in the *store*: etcd, a Lease or PostgreSQL.
 * The [*deputy*](deputy.md) is a standby replica that watches the leader, and releases the leader lock once the leader has been silent
-  for `timings.failoverTime`. If leader and deputy fail together, the other replicas must wait for `timings.leaseTtl`.
+  for the failover time. If leader and deputy fail together, the other replicas must wait for `timings.leaseTtl`.
 * [*Named locks*](named-locks.md) are distributed locks for your application, and [*shards*](shards.md) divide its work among replicas.
 
 A value that is `null`, or a key with nothing after it, counts as not set. A list is then empty, and any other value has its default. An

@@ -209,6 +209,37 @@ def nulls_differ(charts: Path, folder: Path) -> Findings:
     return in_parallel(compare, cases)
 
 
+def repeated_work(charts: Path, folder: Path) -> Findings:
+    """The two most expensive templates must run once for a release. In a copy of the charts, their second run fails."""
+    chart, example = (shutil.copytree(charts / name, folder / Path(name).name) for name in ("bellwether", EXAMPLE))
+    shutil.rmtree(example / "charts", ignore_errors=True)
+    shutil.copytree(chart / "charts", example / "charts")
+    for file in folder.glob("*/charts/bellwether-lib/templates/_settings.tpl"):
+        text = file.read_text()
+        for name in ("faults", "completeGroup"):
+            start = f'{{{{- define "bellwether.{name}" -}}}}'
+            if start not in text:
+                yield f"{file} does not define {name}"
+            # `path` is the group's name.
+            text = text.replace(start, start + f"""{{{{- $run := list "{name}" .path | toJson -}}}}
+                {{{{- if hasKey .root $run }}}}{{{{ fail (print $run " runs twice") }}}}{{{{ end }}}}{{{{ $_ := set .root $run true -}}}}""")
+        file.write_text(text)
+    yield from fails(HELM, "template", "demo", chart, "--set=etcd.endpoints={http://etcd:2379}")
+    yield from fails(HELM, "template", "demo", example)
+
+
+def stale_results(charts: Path, folder: Path) -> Findings:
+    """No cached result may reach another copy of the chart in an umbrella chart, or a caller that has changed its arguments."""
+    shutil.copytree(charts / "bellwether", folder / "charts/bellwether")
+    shutil.copytree(charts / "bellwether-lib", folder / "charts/bellwether-lib")
+    shutil.copytree(charts / "checks/cache", folder, dirs_exist_ok=True)
+    for helm in HELMS:
+        done = run(helm, "template", "demo", folder)
+        elections = set(re.findall(r'"bellwether.dev/election": "(.*)"', done.stdout))
+        if elections != {"demo-a", "demo-b", "demo-all", "other-all", "renamed", "changed"}:
+            yield f"{helm} renders the elections {sorted(elections)}: {done.stderr}"
+
+
 def unknown_values_pass(chart: Path) -> Findings:
     properties = json.loads((chart / "values.schema.json").read_text())["properties"]
     keys = ["unknown", *(f"{key}.unknown_{key}" for key, schema in properties.items() if "properties" in schema)]
@@ -341,6 +372,8 @@ def all_checks(work: Path) -> Iterator[tuple[str, Findings]]:
     timings = [(chart, case) for case in load(charts / "checks/timings.yaml")]
     yield "charts: the same timings are refused as by the program", in_parallel(timings_differ, timings)
     yield "charts: null means unset", nulls_differ(charts, work / "nulls")
+    yield "charts: the values are completed and checked once", repeated_work(charts, work / "counted")
+    yield "charts: no cached result is stale", stale_results(charts, work / "cached")
     yield "charts: Helm 3 and 4 render the same", render_all(charts, rendered)
     yield "rendered: shapes", wrong_shapes(rendered, load(charts / "checks/shapes.yaml"))
     for cluster, (version, _) in CLUSTERS.items():

@@ -89,6 +89,12 @@ DRIFTS = [
     ("manifests/trial.yaml", "\n", "\ndrifted: true\n", "-drifted: true"),
 ]
 
+# A name, the check, a text of _settings.tpl, its replacement, and a pattern of the finding.
+BAD_CACHES = [
+    ("uncached", lint.repeated_work, "not (hasKey .root $key)", "true", "runs twice"),
+    ("stale", lint.stale_results, '"settings" $inputs', '"settings"', "renders the elections"),
+]
+
 
 def missed(findings: Findings, *patterns: str) -> Findings:
     """What is wrong, unless each pattern is in the findings."""
@@ -138,6 +144,10 @@ def charts(work: Path) -> Iterator[tuple[str, Findings]]:
     yield "a difference between the Helms", missed(lint.differences("a: 1\n", "a: 2\n"), "-a: 1")
     yield "a schema with a hole", missed(lint.schema_faults({"properties": {}}, ""), "lets unknown keys pass")
     yield "a schema with a pattern", missed(lint.schema_faults({"pattern": "a"}, ""), "has a pattern")
+    for name, check, old, new, pattern in BAD_CACHES:
+        broken = lint.copy_sources(work / name) / "charts"
+        change(broken / "bellwether-lib/templates/_settings.tpl", old, new)
+        yield f"{name} results", missed(check(broken, work / name / "rendered"), pattern)
     chart = lint.copy_sources(work / "open") / "charts/bellwether"
     written(chart / "values.schema.json", '{"properties": {}}')
     yield "a chart that accepts any value", missed(lint.unknown_values_pass(chart), "accepts --set unknown")

@@ -341,10 +341,10 @@ postgres:
 # Write durations as 15s, 500ms or 1m30s. An empty value selects the default: docs/stores.md#timings. Before it installs anything, the
 # chart checks that keepaliveInterval + 2 × attemptTimeout + safetyMargin ≤ leaseTtl, and that answerValidity ≤ drainTimeout.
 timings:
-  # -- Fast failover time, such as `3s`, after which a standby replaces a leader that has crashed. Default: no fast failover
-  # This value turns on the deputy: a standby that watches the leader, and releases the leader lock once the leader has been silent this
-  # long. If both fail together, as in a power loss, the other replicas must wait for the lease TTL. The failover time must be at least
-  # `2s` and shorter than that TTL, and is not available with `lock.kind: queue`: docs/kubernetes.md#a-deputy.
+  # -- Time after which a standby replaces a leader that has crashed: at least `1s`, or `off`. Default: `4s` where a deputy is possible
+  # The deputy is a standby that watches the leader, and releases the leader lock once the leader has been silent this long. Without a
+  # deputy, or if both fail together, the other replicas wait for the lease TTL. The default gives way to `exec.container`,
+  # `hostNetwork` and some timings, but a time that you set always applies: docs/deputy.md.
   failoverTime: ""
   # -- How long the leader lock lasts without a renewal. Default: `15s`
   # Without a deputy, the failover after a crash of the leader takes up to this long.
@@ -358,8 +358,8 @@ timings:
   # -- A leader that cannot renew its lock stops leading this long before it expires. Default: a fifth of `leaseTtl`, at least `500ms`
   # The margin allows for clocks that run at different rates.
   safetyMargin: ""
-  # -- How long a leader without a deputy keeps leading after its connection to etcd breaks. Default: `5s`
-  # Leadership never lasts beyond the lease TTL.
+  # -- How long a leader keeps leading after its connection to etcd breaks. Default: `5s`
+  # Leadership never lasts beyond the lease TTL. If you set `failoverTime`, the window does not apply while the leader has a deputy.
   reconnectWindow: ""
   # -- Longest time for which your application may rely on a 200 response from `/leader`. Default: `1s`
   # A leader that steps down releases the leader lock only after its last 200 response has expired.
@@ -375,9 +375,9 @@ timings:
     TWO VERSIONS OF BELLWETHER. Helm renders this chart with the templates of an older bellwether-lib from another subchart.
     Use one version of bellwether and bellwether-lib in all subcharts. Do not change this value, and ignore the rest of this line
 
-# With `timings.failoverTime`, the standbys connect to the leader's pod, and the leader pings its deputy.
+# The standbys connect to the leader's pod, and the leader pings its deputy.
 heartbeat:
-  # -- Port on which the leader exchanges heartbeats with its deputy, if `timings.failoverTime` is set. It listens on `telemetry.host`
+  # -- Port on which the leader exchanges heartbeats with its deputy
   port: 4043
   # -- Directions (`Ingress`, `Egress`) that your own NetworkPolicies already restrict. The chart adds a policy that allows heartbeats
   # List a direction only if a policy already restricts it for every pod of the election. Otherwise, the new policy would block all other

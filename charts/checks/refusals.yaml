@@ -249,6 +249,8 @@
   message: global.imagePullSecrets has an item that is not the name of a Secret
 - arguments: --set timings.failoverTime=3s,lock.kind=queue
   message: timings.failoverTime is set, but lock.kind is queue
+- arguments: --set timings.failoverTime=true
+  message: 'timings.failoverTime is true: use a time such as 4s'
 - arguments: --set timings.failoverTime=15s
   message: 'the lease of 15s, after which another replica takes over anyway: lower it, or raise the lease, as with timings.leaseTtl=30s'
 - arguments: --set timings.failoverTime=3s --set 'sidecar.extraArgs={--lease-ttl=3s}'
@@ -275,7 +277,7 @@
   message: the sidecar's heartbeat both listen on port 8080
 - arguments: --set timings.failoverTime=3s --set-json 'containers=[{"name":"a","ports":[{"name":"heartbeat","containerPort":1}]}]'
   message: has a port with the name "heartbeat"
-- arguments: --set 'heartbeat.networkPolicy={Ingress}'
+- arguments: --set 'timings.failoverTime=off,heartbeat.networkPolicy={Ingress}'
   message: heartbeat.networkPolicy is set, but these pods have no heartbeat
 - arguments: --set 'timings.failoverTime=3s,hostNetwork=true,heartbeat.networkPolicy={Ingress}'
   message: heartbeat.networkPolicy has no effect with hostNetwork

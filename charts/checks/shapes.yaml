@@ -85,7 +85,7 @@
 - [1.36/bare, '--priority|--prefer-after|leader-port|--forward|ADVERTISE', 0]
 - [1.36/everything, '^ +- --(priority=100|prefer-after=5m)$', 2]
 # Only the replicas have the leader port, not the pod for `helm test`. Their grace period has its 5 s.
-- [1.36/leader-port, '^ +- --(leader-port=\[::\]:4042|forward=8080)$|fieldPath: status.podIP', 3]
+- [1.36/leader-port, '^ +- --(leader-port=\[::\]:4042|forward=8080)$|BELLWETHER_ADVERTISE', 3]
 - [1.36/leader-port, 'terminationGracePeriodSeconds: 35$', 1]
 # HTTP raises the default limit of memory.
 - [1.36/leader-port, '--forward-protocol=http$|memory: 384Mi$', 2]
@@ -113,8 +113,13 @@
 - [1.36/injection, 'v1beta1', 0]
 # Each installation of the trial etcd has its own cluster id.
 - [1.36/bare, 'cluster-token=.*\$\(DEMO_BELLWETHER_ETCD_TRIAL_SERVICE_HOST\)$|enableServiceLinks: true', 2]
-# The deputy is off by default. The observer of `helm test` gets its timings, but no port.
+# The default deputy needs only two variables, which an older image ignores. It leaves the grace period as it is.
+- [1.36/bare, 'fieldPath: status.(podIP|hostIP)', 2]
+- [1.36/shop, 'fieldPath: status.(podIP|hostIP)', 2]
+- [1.36/injection, 'JSONPatch.*status.podIP.*status.hostIP', 1]
+- [1.36/bare, 'terminationGracePeriodSeconds: 30$', 1]
 - [1.36/bare, '(?i)failover|heartbeat|session-ttl|4043|LEASE_TTL', 0]
+# The observer of `helm test` gets the timings of a deputy that the values ask for, but no port.
 - [1.36/deputy, '^ +- --failover-time=3s$', 2]
 - [1.36/deputy, 'name: BELLWETHER_FAILOVER_TIME$', 2]
 - [1.36/deputy, '^ +- --heartbeat-port=\[::\]:4043$|containerPort: 4043$|fieldPath: status.podIP', 3]

@@ -45,8 +45,13 @@
   refused: {fault: MarginOutlastsSession, program: leaves too little of --session-ttl 15s, chart: too little of timings.sessionTtl 15s}
 
 - timings: {failoverTime: 2s, leaseTtl: 3s, safetyMargin: 1s}
-- timings: {failoverTime: 1s999ms}
-  refused: {fault: FailoverTooShort, program: 1s999ms is too short, chart: 'timings.failoverTime is 1s999ms: use at least 2s'}
+- timings: {failoverTime: 1s}
+- timings: {failoverTime: 1s, safetyMargin: 500ms}
+- timings: {failoverTime: 1s, safetyMargin: 501ms}
+  refused: {fault: MarginOutlastsPromise, program: choose at most 500ms, chart: use at most 500ms}
+- {timings: {failoverTime: 1s}, exec: true, stopTimeout: 250ms}
+- timings: {failoverTime: 999ms}
+  refused: {fault: FailoverTooShort, program: 999ms is too short, chart: 'timings.failoverTime is 999ms: use at least 1s'}
 - timings: {failoverTime: 3s, leaseTtl: 3s}
   refused: {fault: FailoverOutlastsLease, program: not shorter than --lease-ttl 3s, chart: is not shorter than the lease of 3s}
 - timings: {failoverTime: 3s, safetyMargin: 2001ms}

@@ -1,11 +1,32 @@
+{{/* `timings.failoverTime` if it is a time. YAML turns an unquoted `off` or `on` into a Boolean. Takes the values' `timings`. */}}
+{{- define "bellwether.failoverTime" -}}
+{{- if not (has (toString .failoverTime) (list "off" "false" "true")) }}{{ .failoverTime | default "" }}{{ end -}}
+{{- end }}
+
 {{/*
-The settings of the deputy, as YAML for fromYaml. Empty if it is off.
+The heartbeat port that the default deputy would have. Empty if `timings.failoverTime` is set, and for an observer. The sidecar decides
+whether it uses the port, because only it sees all settings. But without the label it may not see that a container declares the port.
+*/}}
+{{- define "bellwether.defaultHeartbeatPort" -}}
+{{- $port := (.config.heartbeat | default dict).port | default 4043 | int -}}
+{{- $time := .config.timings.failoverTime -}}
+{{- $isDefault := and (empty $time) (not (kindIs "bool" $time)) (not .config.election.neverLead) -}}
+{{- range .config.label.enabled | ternary list .podContainers -}}
+  {{- range .ports -}}
+    {{- $isDefault = and $isDefault (ne (int .containerPort) $port) -}}
+  {{- end -}}
+{{- end -}}
+{{- if $isDefault }}{{ $port }}{{ end -}}
+{{- end }}
+
+{{/*
+The settings of a deputy that the values ask for, as YAML for fromYaml. Empty for the default deputy, and if it is off.
 
 `leaseTtl` is the lease as text, also if the user's own flag or variable has it. `port` is the heartbeat's: 0 with election.neverLead,
 because an observer opens none.
 */}}
 {{- define "bellwether.deputy" -}}
-{{- if .config.timings.failoverTime -}}
+{{- if include "bellwether.failoverTime" .config.timings -}}
 {{- $own := include "bellwether.extraSettings" .config.sidecar | fromYaml -}}
 {{- $ownLease := get $own "lease-ttl" | regexFind "^([0-9]+(h|ms|m|s))+$" -}}
 leaseTtl: {{ coalesce $ownLease .config.timings.leaseTtl "15s" | quote }}
@@ -36,7 +57,7 @@ list of the settings, and `from` or `to`.
 */}}
 {{- define "bellwether.heartbeatRule" -}}
 {{- $settings := first . -}}
-{{- with $settings.deputy.port -}}
+{{- with $settings.heartbeatPort -}}
 # The heartbeat between the leader and its standbys.
 - ports:
     - {protocol: TCP, port: {{ int . }}}
@@ -81,14 +102,17 @@ spec:
 {{- $settings := index . 1 -}}
 {{- $own := include "bellwether.extraSettings" $config.sidecar | fromYaml -}}
 {{- $faults := list -}}
+{{- if eq (toString $config.timings.failoverTime) "true" -}}
+  {{- $faults = append $faults "timings.failoverTime is true: use a time such as 4s, or leave it empty for the default" -}}
+{{- end -}}
 {{- range $flag, $value := dict "failover-time" "timings.failoverTime" "heartbeat-port" "heartbeat.port" -}}
   {{- if hasKey $own $flag -}}
     {{- $faults = append $faults (printf "sidecar.extraArgs or sidecar.extraEnv sets --%s: set %s instead, so that the chart declares the port and allows it in its NetworkPolicy" $flag $value) -}}
   {{- end -}}
 {{- end -}}
 {{- if ($config.heartbeat | default dict).networkPolicy -}}
-  {{- if not $settings.deputy.port -}}
-    {{- $faults = append $faults "heartbeat.networkPolicy is set, but these pods have no heartbeat, because timings.failoverTime is empty or election.neverLead is true: remove heartbeat.networkPolicy" -}}
+  {{- if not $settings.heartbeatPort -}}
+    {{- $faults = append $faults "heartbeat.networkPolicy is set, but these pods have no heartbeat, as with timings.failoverTime=off or election.neverLead: remove heartbeat.networkPolicy" -}}
   {{- else if (index . 0).hostNetwork -}}
     {{- $faults = append $faults "heartbeat.networkPolicy has no effect with hostNetwork, because the pods use the node's network: remove it, and open heartbeat.port between the nodes" -}}
   {{- end -}}
@@ -132,19 +156,21 @@ the timings in milliseconds, the values' `timings`, and the result of `extraSett
   {{- $text := get (last $) $flag | default $value | toString | regexFind "^([0-9]+(h|ms|m|s))+$" -}}
   {{- $_ := set $given $flag (include "bellwether.milliseconds" (dict "text" $text "default" 0) | int64) -}}
 {{- end -}}
-{{- $margin := max (div $time 5) 500 (get $given "safety-margin") -}}
+{{- $ping := min 250 (div $time 8) -}}
+{{- $margin := max (div $time 5) (min 500 (div $time 4)) (get $given "safety-margin") -}}
 {{- $stop := get $given "stop-timeout" | default (int64 (first .).stopTimeout) -}}
 {{- $validity := get $given "answer-validity" -}}
-{{- /* A leader needs 1 s to dismiss a silent deputy, and pings it every 250 ms. */ -}}
-{{- $stopMost := sub $time (add $margin 1000) -}}
-{{- $validityMost := sub $time (add $margin $stop 250) -}}
+{{- /* A leader needs the time of four pings to dismiss a silent deputy. */ -}}
+{{- $marginMost := sub $time (min 1000 (div $time 2)) -}}
+{{- $stopMost := sub $marginMost $margin -}}
+{{- $validityMost := sub $time (add $margin $stop $ping) -}}
 {{- $shown := include "bellwether.span" $time -}}
-{{- if lt $time 2000 -}}
-  {{- list (printf "timings.failoverTime is %s: use at least 2s" $shown) | toYaml -}}
+{{- if lt $time 1000 -}}
+  {{- list (printf "timings.failoverTime is %s: use at least 1s" $shown) | toYaml -}}
 {{- else if ge $time $ttl -}}
   {{- list (printf "timings.failoverTime %s is not shorter than the lease of %s, after which another replica takes over anyway: lower it, or raise the lease, as with timings.leaseTtl=%ds" $shown (include "bellwether.span" $ttl) (div $time 500 | min 3600)) | toYaml -}}
 {{- else if lt $stopMost 0 -}}
-  {{- list (printf "timings.safetyMargin %s does not fit into timings.failoverTime %s, because a leader stops that long before its deputy releases the lock: use at most %s, or raise timings.failoverTime" (include "bellwether.span" $margin) $shown (include "bellwether.span" (sub $time 1000))) | toYaml -}}
+  {{- list (printf "timings.safetyMargin %s does not fit into timings.failoverTime %s, because a leader stops that long before its deputy releases the lock: use at most %s, or raise timings.failoverTime" (include "bellwether.span" $margin) $shown (include "bellwether.span" $marginMost)) | toYaml -}}
 {{- else if gt $stop $stopMost -}}
   {{- list (printf "--stop-timeout %s does not fit into timings.failoverTime %s, because the work must have ended before the deputy releases the lock: use at most %s, or raise timings.failoverTime" (include "bellwether.span" $stop) $shown (include "bellwether.span" $stopMost)) | toYaml -}}
 {{- else if gt $validity $validityMost -}}

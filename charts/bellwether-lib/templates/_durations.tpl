@@ -24,9 +24,10 @@
 {{/* All timings in milliseconds, defaults filled in as the sidecar does (core/src/timings/). Takes the values' `timings`. */}}
 {{- define "bellwether.timings" -}}
 {{- $ttl := include "bellwether.milliseconds" (dict "text" .leaseTtl "default" 15000) | int64 -}}
-{{- $keepalive := empty .failoverTime | ternary (div $ttl 3) (min (div $ttl 3) 10000) -}}
+{{- $failoverTime := include "bellwether.failoverTime" . -}}
+{{- $keepalive := empty $failoverTime | ternary (div $ttl 3) (min (div $ttl 3) 10000) -}}
 leaseTtl: {{ $ttl }}
-failoverTime: {{ include "bellwether.milliseconds" (dict "text" .failoverTime "default" 0) }}
+failoverTime: {{ include "bellwether.milliseconds" (dict "text" $failoverTime "default" 0) }}
 keepaliveInterval: {{ include "bellwether.milliseconds" (dict "text" .keepaliveInterval "default" $keepalive) }}
 attemptTimeout: {{ include "bellwether.milliseconds" (dict "text" .attemptTimeout "default" (min (div $ttl 6) 3000)) }}
 safetyMargin: {{ include "bellwether.milliseconds" (dict "text" .safetyMargin "default" (max (div $ttl 5) 500)) }}

@@ -31,6 +31,9 @@ lockKey:
 duration:
   - '([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?'
   - 'is not a duration: use whole numbers with the units h, m, s and ms, and write the largest unit first, as in 15s or 1m30s'
+durationOrOff:
+  - 'off|false|([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?'
+  - 'is neither off nor a duration: use whole numbers with the units h, m, s and ms, and write the largest unit first, as in 4s or 1s500ms'
 percentage:
   - '[0-9]+%'
   - 'is a text, but not a percentage: write a number without quotes, or a percentage such as 50%'

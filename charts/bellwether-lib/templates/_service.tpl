@@ -75,7 +75,7 @@ It passes connections to one port, so `leaderPort.forward` chooses among several
 # It does not stop a former leader from acting.
 {{- else -}}
 # Routes to the pod with the leader's label. It does not stop a former leader from acting.
-#  * A lost node cannot remove the label from its pod. The next leader removes it as soon as it leads: {{ empty $settings.deputy | ternary "after the lease (15 s)" "after the failover time" }}. If it cannot,
+#  * A lost node cannot remove the label from its pod. The next leader removes it as soon as it leads. If it cannot,
 #    or if no replica can lead, the endpoint stays until Kubernetes marks the node as lost: 40 to 50 s.
 #  * Established connections are not cut when the label moves to another pod.
 #  * While no replica leads, no pod has the label: connections are refused, or time out.

@@ -1,10 +1,26 @@
 {{/*
 The settings that the values give, with names and defaults filled in, as YAML for fromYaml. Contradictions end the rendering.
+Nearly every template needs them, so they are computed once for each set of inputs. The checks see only the keys that are picked here.
 */}}
 {{- define "bellwether.settings" -}}
 {{- include "bellwether.checkArguments" . -}}
-{{- include "bellwether.failOn" (include "bellwether.faults" . | fromYamlArray) -}}
-{{- include "bellwether.uncheckedSettings" . -}}
+{{- $inputs := pick . "config" "isComplete" "name" "hostNetwork" "replicas" "podContainers" "podGraceSeconds" "otherStores" "trialRecovery" -}}
+{{- $key := include "bellwether.cacheKey" (list .root "settings" $inputs) -}}
+{{- if not (hasKey .root $key) -}}
+  {{- $arguments := set $inputs "root" .root -}}
+  {{- include "bellwether.failOn" (include "bellwether.faults" $arguments | fromYamlArray) -}}
+  {{- $_ := set .root $key (include "bellwether.uncheckedSettings" $arguments) -}}
+{{- end -}}
+{{- get .root $key -}}
+{{- end }}
+
+{{/*
+The key under which a result is cached in the root, which all files of one chart share. Unlike the values, the root is never shared with
+another subchart. A caller may change its dict between two templates, or pass a changed copy of the root, so the key is a hash of the
+inputs. Takes a list of the root, a name for the result, and its other inputs.
+*/}}
+{{- define "bellwether.cacheKey" -}}
+bellwether.{{ list (first .).Release (first .).Chart.Name (rest .) | mustToJson | sha256sum }}
 {{- end }}
 
 {{/*
@@ -54,9 +70,13 @@ several values, or a value with the cluster.
   "native" (eq $config.sidecar.mode "native" | or (and (eq $config.sidecar.mode "auto") (semverCompare ">=1.29-0" $version)) | and (empty $wrapped))
   "timings" (include "bellwether.timings" (merge (pick $deputy "leaseTtl") $config.timings) | fromYaml)
   "deputy" $deputy
+  "defaultHeartbeatPort" (include "bellwether.defaultHeartbeatPort" .)
   "apiPorts" (include "bellwether.apiPorts" . | fromYamlArray)
   "leaderPort" (include "bellwether.leaderPort" . | fromYaml)
 -}}
+{{- /* The port that a NetworkPolicy must allow. A wrapped program and a queue get no default deputy. */ -}}
+{{- $mayHaveDefault := not (or $settings.wraps (eq $settings.lock "queue")) -}}
+{{- $_ := set $settings "heartbeatPort" ($deputy.port | default ($mayHaveDefault | ternary $settings.defaultHeartbeatPort "")) -}}
 {{- $others := $config.rbac.serviceAccounts | default list -}}
 {{- $_ := set $settings "accounts" (prepend $others $settings.serviceAccount | uniq) -}}
 {{- $_ := set $settings "limitedAccounts" (eq (toString $config.admissionPolicy.allAccounts) "false" | ternary (list $settings.serviceAccount) $settings.accounts) -}}
@@ -126,11 +146,19 @@ Helm deletes a default whose value the user sets to null, and `helm upgrade --re
 Takes a list of the values, the root, and the name of the template with their rules, which scripts/chart_values.py explains.
 */}}
 {{- define "bellwether.completeValues" -}}
-{{- $group := dict "values" (first .) "rules" (include (last .) . | fromJson) "path" "" "forms" (include "bellwether.forms" . | fromYaml) "root" (index . 1) -}}
-{{- range $key := list "imageRegistry" "imagePullSecrets" -}}
-  {{- include "bellwether.fillIn" (list $group.root ($group.values.global | default dict) $key true) -}}
+{{- $root := index . 1 -}}
+{{- /* In an umbrella chart, the application chart of 0.6.0 may be the caller, and it passes no root. */ -}}
+{{- $cache := kindIs "map" $root | ternary $root (dict "Chart" dict) -}}
+{{- $inputs := list $cache (last .) (first .) -}}
+{{- if not (hasKey $cache (include "bellwether.cacheKey" $inputs)) -}}
+  {{- $group := dict "values" (first .) "rules" (include (last .) . | fromJson) "path" "" "forms" (include "bellwether.forms" . | fromYaml) "root" $root -}}
+  {{- range $key := list "imageRegistry" "imagePullSecrets" -}}
+    {{- include "bellwether.fillIn" (list $root ($group.values.global | default dict) $key true) -}}
+  {{- end -}}
+  {{- include "bellwether.failOn" (include "bellwether.completeGroup" $group | fromYamlArray) -}}
+  {{- /* The values have changed, so this is the key of the completed ones. */ -}}
+  {{- $_ := set $cache (include "bellwether.cacheKey" $inputs) true -}}
 {{- end -}}
-{{- include "bellwether.failOn" (include "bellwether.completeGroup" $group | fromYamlArray) -}}
 {{- end }}
 
 {{/*

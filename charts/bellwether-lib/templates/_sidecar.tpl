@@ -117,7 +117,7 @@ argument, but ignores an unknown variable. It would run without a deputy. Takes 
 {{- with $config.election.preferAfter }}
 - --prefer-after={{ . }}
 {{- end }}
-{{- with $config.timings.failoverTime }}
+{{- with include "bellwether.failoverTime" $config.timings }}
 - --failover-time={{ . }}
 {{- end }}
 {{- with (index . 1).deputy.port }}
@@ -212,7 +212,7 @@ once. Kubernetes 1.28 sends SIGTERM to both together.
 {{- range $variable, $value := dict
   "KEEPALIVE_INTERVAL" $config.timings.keepaliveInterval
   "LEASE_TTL" $config.timings.leaseTtl
-  "FAILOVER_TIME" $config.timings.failoverTime
+  "FAILOVER_TIME" (include "bellwether.failoverTime" $config.timings)
   "SESSION_TTL" $config.timings.sessionTtl
   "ATTEMPT_TIMEOUT" $config.timings.attemptTimeout
   "SAFETY_MARGIN" $config.timings.safetyMargin
@@ -240,6 +240,17 @@ once. Kubernetes 1.28 sends SIGTERM to both together.
 {{- if or $settings.leaderPort.forward $settings.deputy.port }}
 - name: BELLWETHER_ADVERTISE
   valueFrom: {fieldRef: {fieldPath: status.podIP}}
+{{- end }}
+{{- with $settings.defaultHeartbeatPort }}
+# With these two addresses, a deputy is the default: docs/deputy.md.
+- name: BELLWETHER_POD_IP
+  valueFrom: {fieldRef: {fieldPath: status.podIP}}
+- name: BELLWETHER_NODE_IP
+  valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+{{- if ne (int .) 4043 }}
+- name: BELLWETHER_HEARTBEAT_PORT
+  value: ":{{ int . }}"
+{{- end }}
 {{- end }}
 {{- if $settings.deputy.port }}
 # Pods in a sandbox, such as Kata or gVisor, have their own boot ids, but are lost with their node.

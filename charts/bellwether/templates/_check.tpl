@@ -8,7 +8,10 @@ Ends the rendering if values contradict each other. Includes the library's check
 {{- range $kind := concat $kinds (list "volume" "service" "injection") -}}
   {{- $faults = concat $faults (include (printf "bellwether.app.%sFaults" $kind) $root | fromYamlArray) -}}
 {{- end -}}
-{{- include "bellwether.failOn" (concat $faults (include "bellwether.faults" (index . 1) | fromYamlArray)) -}}
+{{- if $faults -}}
+  {{- include "bellwether.failOn" (concat $faults (include "bellwether.faults" (index . 1) | fromYamlArray)) -}}
+{{- end -}}
+{{- $_ := include "bellwether.settings" (index . 1) -}}
 {{- end }}
 
 {{- define "bellwether.app.containerFaults" -}}

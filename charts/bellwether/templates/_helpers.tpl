@@ -86,11 +86,19 @@ app.kubernetes.io/component: {{ index . 1 }}
 {{- end }}
 
 {{/*
-The arguments for the library's templates. The caller adds the root:
-  {{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ }}
+The arguments for the library's templates, which are computed once for all files. The caller adds the root:
+  {{- $bellwether := set (include "bellwether.app.arguments" . | fromJson) "root" $ }}
 They have the values, with the trial member's endpoint and the ports of the leader's Service filled in.
 */}}
 {{- define "bellwether.app.arguments" -}}
+{{- $key := include "bellwether.cacheKey" (list . "arguments") -}}
+{{- if not (hasKey . $key) -}}
+  {{- $_ := set . $key (include "bellwether.app.uncachedArguments" .) -}}
+{{- end -}}
+{{- get . $key -}}
+{{- end }}
+
+{{- define "bellwether.app.uncachedArguments" -}}
 {{- include "bellwether.app.completeValues" . -}}
 {{- $config := deepCopy .Values.AsMap -}}
 {{- if eq (include "bellwether.app.onTrial" .) "true" -}}
@@ -119,7 +127,7 @@ They have the values, with the trial member's endpoint and the ports of the lead
 {{- if eq (include "bellwether.app.onTrial" .) "true" -}}
   {{- $_ := set $arguments "trialRecovery" (include "bellwether.app.trialRecovery" (merge (dict "root" .) $arguments)) -}}
 {{- end -}}
-{{- toYaml $arguments -}}
+{{- toJson $arguments -}}
 {{- end }}
 
 {{- define "bellwether.app.onTrial" -}}

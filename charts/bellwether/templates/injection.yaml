@@ -1,6 +1,6 @@
 {{- include "bellwether.app.completeValues" . -}}
 {{- if .Values.injection.enabled -}}
-{{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
+{{- $bellwether := set (include "bellwether.app.arguments" . | fromJson) "root" $ -}}
 {{- $settings := include "bellwether.settings" $bellwether | fromYaml -}}
 {{- $parts := include "bellwether.app.podParts" $bellwether | fromYaml -}}
 {{- $lists := omit $parts.spec "terminationGracePeriodSeconds" -}}

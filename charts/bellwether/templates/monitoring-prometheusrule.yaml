@@ -1,6 +1,6 @@
 {{- include "bellwether.app.completeValues" . -}}
 {{- if .Values.metrics.prometheusRule.enabled -}}
-{{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
+{{- $bellwether := set (include "bellwether.app.arguments" . | fromJson) "root" $ -}}
 {{- if eq .Values.workload.kind "None" -}}
   {{- /* Such an election is usually named after its workload. With a wider scope, the release may exist only for its alerts. */ -}}
   {{- $_ := set $bellwether "workloadName" .Values.election.name -}}

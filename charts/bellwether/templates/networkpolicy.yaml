@@ -10,7 +10,7 @@
     {{- $ports = append $ports (dict "protocol" (.protocol | default "TCP") "port" (int .containerPort)) -}}
   {{- end -}}
 {{- end -}}
-{{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
+{{- $bellwether := set (include "bellwether.app.arguments" . | fromJson) "root" $ -}}
 {{- $settings := include "bellwether.settings" $bellwether | fromYaml -}}
 {{- $candidates := dict "podSelector" (dict "matchLabels" (dict $settings.electionKey $settings.election)) -}}
 {{- with $settings.leaderPort -}}
@@ -29,7 +29,7 @@ spec:
       {{- include "bellwether.app.selectorLabels" (list . "replica") | nindent 6 }}
   policyTypes: [Ingress, Egress]
   {{- /* No empty list: the API server does not store it, so `kubectl diff` would always show a change. */}}
-  {{- if or $policy.telemetryFrom $ports $settings.deputy.port $policy.extraIngress }}
+  {{- if or $policy.telemetryFrom $ports $settings.heartbeatPort $policy.extraIngress }}
   ingress:
   {{- end }}
     {{- with $policy.telemetryFrom }}

@@ -1,6 +1,6 @@
 {{- include "bellwether.app.completeValues" . -}}
 {{- if eq .Values.workload.kind "None" -}}
-{{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
+{{- $bellwether := set (include "bellwether.app.arguments" . | fromJson) "root" $ -}}
 # What a pod needs for the sidecar. The next upgrade reads here which lock the running pods use.
 apiVersion: v1
 kind: ConfigMap

@@ -1,4 +1,4 @@
-{{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
+{{- $bellwether := set (include "bellwether.app.arguments" . | fromJson) "root" $ -}}
 {{- with include "bellwether.role" (set $bellwether "onlyAccount" true) -}}
 {{ . }}
 ---

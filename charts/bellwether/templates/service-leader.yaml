@@ -1,2 +1,2 @@
-{{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
+{{- $bellwether := set (include "bellwether.app.arguments" . | fromJson) "root" $ -}}
 {{- include "bellwether.leaderService" $bellwether -}}

@@ -1,4 +1,4 @@
-{{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
+{{- $bellwether := set (include "bellwether.app.arguments" . | fromJson) "root" $ -}}
 {{- include "bellwether.app.checkUpgrade" $bellwether -}}
 {{- $workload := .Values.workload -}}
 {{- if ne $workload.kind "None" -}}

@@ -42,6 +42,11 @@ spec:
             # Empty unless the pod is a Job's. Such a pod leads only while no other pod can.
             - name: BELLWETHER_POD_JOB
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/job-name']"}}
+            # With these two addresses, a deputy is the default: docs/deputy.md.
+            - name: BELLWETHER_POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - name: BELLWETHER_NODE_IP
+              valueFrom: {fieldRef: {fieldPath: status.hostIP}}
             # A pod has one of these labels: from a Deployment, from a StatefulSet, or from Argo Rollouts.
             - name: POD_TEMPLATE_HASH
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['pod-template-hash']"}}

@@ -1,4 +1,4 @@
-{{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
+{{- $bellwether := set (include "bellwether.app.arguments" . | fromJson) "root" $ -}}
 {{- $spec := set (pick .Values.AsMap "nodeSelector" "tolerations" "volumes") "securityContext" (include "bellwether.app.podSecurityContext" . | fromYaml) -}}
 {{- $_ := set $bellwether "pod" (dict "metadata" (dict "annotations" .Values.podAnnotations) "spec" $spec) -}}
 {{- /* Two releases may share this name, because Helm deletes the pod before each test. */ -}}

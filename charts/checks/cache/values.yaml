@@ -1,0 +1,4 @@
+a: &same
+  lock: {kind: lease}
+b: *same
+library: *same
