@@ -38,7 +38,10 @@ export async function stage(t, script = (request) => grant(request), { path, ...
     requests.push(request);
     events.emit("request");
     const [status, body] = (await script(request, clock)) ?? [];
-    if (status) response.writeHead(status).end(typeof body === "object" ? JSON.stringify(body) : body);
+    if (!status) return;
+    // After `writeHead`, the response would have no Content-Length.
+    response.statusCode = status;
+    response.end(typeof body === "object" ? JSON.stringify(body) : body);
   });
   await once(server.listen(path ?? { host: "127.0.0.1", port: 0 }), "listening");
   t.after(() => {

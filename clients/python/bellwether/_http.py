@@ -15,6 +15,8 @@ from ._threads import Flag, real_lock
 
 # The sidecar's longest answer lists 10,240 shards as stopping, in about 700 kB.
 LONGEST_ANSWER = 1024 * 1024
+# Each read allocates this much. From 128 KiB on, glibc would map and unmap memory for every answer.
+READ_SIZE = 64 * 1024
 
 
 class Aborted(Exception):
@@ -149,7 +151,7 @@ class Connection(Transport):
     def _read(self, until: float) -> tuple[int, bytes, bytes]:
         data = b""
         while True:
-            part = self._ready(until).recv(LONGEST_ANSWER)
+            part = self._ready(until).recv(READ_SIZE)
             if not part:
                 raise ConnectionError("the connection was closed")
             data += part

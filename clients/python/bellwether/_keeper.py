@@ -95,7 +95,7 @@ class Keeper:
             self.finished.set_result(None)
 
     def _watch(self) -> None:
-        while not self._wait_is_over.wait(self._stop.tick):
+        while not self._wait_is_over.wait(self._stop.wait_tick):
             if self._stop.ends_the_wait():
                 self._was_stopped_waiting = True
                 return
@@ -105,7 +105,7 @@ class Keeper:
         self.decided.set_result(None)
         if self._left.is_set:
             hold._end(RETURNED)
-        while not hold.wait(self._stop.tick):
+        while not hold.wait(self._stop.work_tick):
             if self._stop.ends_the_work():
                 hold._end(STOPPED)
         why = hold._why_ended

@@ -54,7 +54,9 @@ class Stop:
         if is_worker and span is not Span.BOUNDED:
             first, *_ = getattr(thread, "_args", None) or [None]
             self._executor = first if isinstance(first, weakref.ref) else None
-        self.tick = TICK if event is not None or self._executor else math.inf
+        # How often to call `ends_the_wait` and `ends_the_work`. The end of a loop does not end the work under a lock.
+        self.wait_tick = TICK if event is not None or self._executor else math.inf
+        self.work_tick = self.wait_tick if event is not None or span is Span.ENDLESS else math.inf
 
     def ends_the_wait(self) -> bool:
         if self._span is Span.ENDLESS_WAIT and Clock.now() > self._began + LAST_WAIT and self._has_loop_ended():

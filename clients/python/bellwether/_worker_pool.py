@@ -154,7 +154,7 @@ class WorkerPool:
             left = self._look_at - Clock.now()
             if left <= 0 or self._must_leave():
                 return
-            self._must_look.wait(min(left, self.stop.tick))
+            self._must_look.wait(min(left, self.stop.work_tick))
 
     def _step(self) -> bool:
         """Returns whether the call goes on."""

@@ -1,8 +1,11 @@
 """When a hold begins and ends, and what the sidecar is told."""
 
 import asyncio
+import math
+import queue
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any
 
 from scripted import AWAY, HELD, LONG, OVER, PATIENCE, STANDBY, TAKEN, Case, Reply, yes
@@ -414,6 +417,20 @@ class Stops(Case):
         with self.assertRaises(bellwether.Stopped) as stopped:
             self.sidecar.once("a", every=60, ttl=LONG, stop=stop)(work)()
         self.assertEqual((stopped.exception.__cause__, self.exit_codes(), self.warnings), (None, [None], []))
+
+    def test_a_lock_that_is_held_on_the_thread_of_an_executor_polls_nothing(self) -> None:
+        timeouts: queue.Queue[object] = queue.Queue()
+        wait = bellwether.Hold.wait
+
+        def note_and_wait(hold: bellwether.Hold, timeout: float) -> bool:
+            timeouts.put(timeout)
+            return wait(hold, timeout)
+
+        self.patch("bellwether.Hold.wait", note_and_wait)
+        self.script = [yes()]
+        with ThreadPoolExecutor() as executor:
+            call = executor.submit(self.sidecar.lock("a")(lambda: timeouts.get(timeout=PATIENCE)))
+        self.assertEqual(call.result(), math.inf)
 
 
 class OldSidecars(Case):

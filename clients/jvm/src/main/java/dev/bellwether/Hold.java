@@ -208,9 +208,10 @@ public final class Hold {
             // Reading the state first keeps a late renewal from reviving the hold.
             if (state() != State.LOST && grant.quarter().compareTo(timeToStop) > 0) {
                 timeToStop = grant.quarter();
+                // Only this can bring the loss forward. A later expiry is found when the earlier one has passed.
+                lock.notifyAll();
             }
             expiry = expiry.orLater(grant.expiry());
-            lock.notifyAll();
         }
     }
 

@@ -58,6 +58,7 @@ class ProtocolTest {
     void anotherServerOrASidecarWithoutOwnersStartsNoWork() throws Exception {
         for (String response : List.of(
                 "SSH-2.0\r\n",
+                "HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n",
                 http(200, "<html>"),
                 http(404, "{'error':'no route'}"),
                 http(200, "{'version':'1','term':1,'valid_for_ms':60000}"))) {
@@ -77,6 +78,18 @@ class ProtocolTest {
                     .isTrue();
             assertThat(server.requestsWith("slot=")).hasSize(4).containsOnly(server.requests.get(0));
             assertThat(server.requestsWith("exit_code=0")).hasSize(2);
+        }
+    }
+
+    @Test
+    void requestsShareAConnectionAndItsCloseIsNoFailure() throws Exception {
+        try (var server = new ScriptedSidecar(
+                it -> leader(it, 200, "'valid_for_ms':600000").replace("/1.0", "/1.1"))) {
+            server.client().lead(hold -> until(() -> server.connections.get() > 3));
+            // After a failure, a renewal has no version.
+            assertThat(server.requestsWith("stop_within"))
+                    .hasSizeGreaterThanOrEqualTo(2 * ScriptedSidecar.REQUESTS_PER_CONNECTION)
+                    .allMatch(it -> it.contains("seen="));
         }
     }
 

@@ -6,12 +6,14 @@ import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
+import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 
@@ -19,28 +21,40 @@ import java.util.function.Function;
 public final class ScriptedSidecar implements AutoCloseable {
     public static final String GRANTED = http(200, "{'yours':true,'by':'a','slot':'2027-01-01T02:00:00Z'}");
     public static final String AWAY = http(503, "{'error':'the store is away'}");
+    /** A connection is then closed without notice, as the sidecar closes an idle one. */
+    static final int REQUESTS_PER_CONNECTION = 10;
 
     public final List<String> requests = new CopyOnWriteArrayList<>();
+    final AtomicInteger connections = new AtomicInteger();
     private final ServerSocket server = new ServerSocket(0, 50, InetAddress.getByName("127.0.0.1"));
 
     public ScriptedSidecar(Function<String, String> respond) throws IOException {
         Threads.start("scripted", () -> {
             while (!server.isClosed()) {
                 try (var socket = server.accept()) {
-                    var head = new BufferedReader(new InputStreamReader(socket.getInputStream()))
-                            .lines()
-                            .takeWhile(line -> !line.isEmpty())
-                            .toList();
-                    if (!head.isEmpty()) {
-                        requests.add(head.get(0));
-                        socket.getOutputStream()
-                                .write(respond.apply(head.get(0)).getBytes(StandardCharsets.UTF_8));
-                    }
+                    connections.incrementAndGet();
+                    serve(socket, respond);
                 } catch (IOException | UncheckedIOException closed) {
                     // The library has cancelled its request, or the test is over.
                 }
             }
         });
+    }
+
+    private void serve(Socket socket, Function<String, String> respond) throws IOException {
+        var input = new BufferedReader(new InputStreamReader(socket.getInputStream()));
+        for (int served = 0; served < REQUESTS_PER_CONNECTION; served++) {
+            var head = input.lines().takeWhile(line -> !line.isEmpty()).toList();
+            if (head.isEmpty()) {
+                return;
+            }
+            requests.add(head.get(0));
+            String response = respond.apply(head.get(0));
+            socket.getOutputStream().write(response.getBytes(StandardCharsets.UTF_8));
+            if (!response.startsWith("HTTP/1.1")) {
+                return;
+            }
+        }
     }
 
     public static String http(int status, String json) {
