@@ -79,7 +79,7 @@ pub enum Part {
     Shards,
     /// Failovers and outages with a deputy, and what it costs
     Deputy,
-    /// A deputy on a busy machine, for an hour; not part of a whole run, and needs root
+    /// A deputy on a busy machine, for half an hour; not part of a whole run, and needs root
     Busy,
 }
 

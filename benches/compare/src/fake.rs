@@ -25,7 +25,7 @@ use crate::results::Results;
 use crate::shards::{self, Moves, Rest, Shards};
 use crate::stats::Times;
 
-const UNDISTURBED: Disturbance = Disturbance { gap: Duration::from_millis(30), restarts: Some(0), new_terms: Some(0) };
+const UNDISTURBED: Disturbance = Disturbance { gap: Duration::from_millis(30), pauses: Some(0), new_terms: Some(0) };
 
 fn deputies() -> Deputies {
     let idle = |requests| Idle { leader_cpu_percent: 0.1, standby_cpu_percent: 0.05, leader_memory: 1 << 20, requests };
@@ -33,13 +33,13 @@ fn deputies() -> Deputies {
     let losses = |median| all.map(|loss| (loss, times(median))).to_vec();
     let outages = |(who, led)| all.map(|loss| (who, loss, (Duration::from_secs(led), UNDISTURBED)));
     Deputies {
-        failovers: vec![(Contestant::LongLease, losses(1500.0)), (Contestant::ClientGo, losses(16000.0))],
+        failovers: vec![(Contestant::Lease, losses(1500.0)), (Contestant::ClientGo, losses(16000.0))],
         total_losses: vec![
             (Contestant::Etcd, Duration::from_secs(14)),
-            (Contestant::LongLease, Duration::from_secs(301)),
+            (Contestant::Lease, Duration::from_secs(16)),
             (Contestant::ClientGo, Duration::from_secs(17)),
         ],
-        outages: [(Contestant::LongLease, 180), (Contestant::ClientGo, 9)].map(outages).concat(),
+        outages: [(Contestant::Lease, 180), (Contestant::ClientGo, 9)].map(outages).concat(),
         changes: vec![(Contestant::Etcd, Change::Killed, (Duration::from_secs(2), UNDISTURBED))],
         idle: vec![(Contestant::Etcd, 3, [idle(60.0), idle(30.0)])],
     }

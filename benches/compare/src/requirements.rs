@@ -128,25 +128,33 @@ impl Requirements {
         self.ratio(&format!("{what}: {} ÷ {}", of.0, to.0), bound, of.1, to.1);
     }
 
-    /// The failover time is 3 s. A command is stopped by every gap in the lead, however short.
     fn deputies(&mut self, results: &Results) {
-        let Deputies { failovers, outages, changes, idle, total_losses } = &results.deputies;
-        let ours = failovers.iter().filter(|(who, _)| who.has_deputy()).flat_map(|(_, losses)| losses);
-        for (what, percent, bound) in [("worst median", 50.0, 3.3), ("longest", 100.0, 4.0)] {
-            let time = ours.clone().filter_map(|(_, times)| times.percentile(percent)).max();
-            self.add(&format!("deputy, failover: {what}"), AtMost(bound), time.map(|it| it.as_secs_f64()), " s");
+        let Deputies { outages, changes, idle, total_losses, .. } = &results.deputies;
+        let failover = |who| results.deputies.failover(who);
+        for (ours, peer, bound) in
+            [(Contestant::Etcd, Contestant::EtcdElection, 3.0), (Contestant::Lease, Contestant::ClientGo, 4.0)]
+        {
+            self.ratio(
+                &format!("lost leader, worst median: {peer} ÷ {ours}"),
+                AtLeast(bound),
+                failover(peer),
+                failover(ours),
+            );
         }
-        let recommended = total_losses.iter().filter(|(who, _)| Contestant::WITH_DEPUTY.contains(who));
-        let longest = recommended.map(|(_, time)| time.as_secs_f64()).reduce(f64::max);
+        let slowest = Contestant::ONE_SECOND.into_iter().filter_map(failover).reduce(f64::max);
+        self.add("lost leader with --failover-time 1s, worst median", AtMost(1.1), slowest, " s");
+        let defaults = total_losses.iter().filter(|(who, _)| Contestant::DEFAULTS.contains(who));
+        let longest = defaults.map(|(_, time)| time.as_secs_f64()).reduce(f64::max);
         self.add("deputy, after all replicas were killed", AtMost(20.0), longest, " s");
         let took = changes.iter().map(|(.., (took, _))| *took).max();
         self.add("deputy, until there is another", AtMost(20.0), took.map(|it| it.as_secs_f64()), " s");
         // The outages last longer than the default lease, so only the long lease can survive them.
         let outages = outages.iter().filter(|(who, ..)| *who == Contestant::LongLease);
         let faults = outages.map(|(.., (_, it))| it).chain(changes.iter().map(|(.., (_, it))| it));
-        let restarts = faults.chain(results.busy.iter().map(|(_, it)| it)).filter_map(|it| it.restarts).max();
-        let restarts = restarts.map(|count| f64::from(u32::try_from(count).unwrap_or(u32::MAX)));
-        self.add("deputy, stops of the command, except in outages beyond the lease", AtMost(0.0), restarts, "");
+        let busy = results.busy.iter().filter(|(who, _)| Contestant::DEFAULTS.contains(who));
+        let pauses = faults.chain(busy.map(|(_, it)| it)).filter_map(|it| it.pauses).max();
+        let pauses = pauses.map(|count| f64::from(u32::try_from(count).unwrap_or(u32::MAX)));
+        self.add("deputy, stops of the leader, except in outages beyond the lease", AtMost(0.0), pauses, "");
         let worst = |of: fn(&[Idle; 2]) -> f64| idle.iter().map(|(.., both)| of(both)).reduce(f64::max);
         let cpu = worst(|[_, with]| with.leader_cpu_percent.max(with.standby_cpu_percent));
         self.add("deputy, idle: the most of a core", AtMost(0.2), cpu, " %");
@@ -314,7 +322,7 @@ mod tests {
         );
         assert_eq!(measured[33..39], ["2.00", "1.00", "2.50", "1.00", "3.00", "1.50"], "shards that move");
         assert_eq!(measured[39..43], ["9.00", "11.0", "8.00", "0.000"], "more shards, and shards at rest");
-        assert_eq!(measured[43..], ["1.50", "3.00", "14.0", "2.00", "0.000", "0.100", "0.500"], "deputies");
+        assert_eq!(measured[43..], ["10.7", "16.0", "2.00", "0.000", "0.100", "0.500"], "deputies");
         assert!(of(&Results::default()).is_empty());
     }
 

@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use nix::sys::signal::Signal;
-use support::heartbeat::behind_proxy;
+use support::heartbeat::as_in_a_pod;
 use support::ports::free_loopback_address;
 use support::sidecar::LockStore;
 use support::{HttpClient, Moment, Poller, PollerOptions, Process, Proxy, Sample, SidecarOptions, wait_for_some};
-use tempfile::NamedTempFile;
 
-use super::{Contestant, Program, WITH_DEPUTY};
+use super::{Contestant, Program};
 use crate::elector::{LEASE_TTL, apart};
 use crate::environment::Programs;
 use crate::group::WAIT_TIMEOUT;
@@ -41,15 +40,13 @@ pub struct Election<'a> {
     started: usize,
     /// This also holds for the replicas that start later.
     is_cut_off: bool,
-    /// Each start of the leader's command adds a byte.
-    starts: NamedTempFile,
 }
 
 impl<'a> Election<'a> {
     pub fn start(who: Contestant, programs: &'a Programs, store: &LockStore, name: &str, size: usize) -> Result<Self> {
-        let (name, starts) = (format!("{name}-{who:?}").to_lowercase(), NamedTempFile::new()?);
+        let name = format!("{name}-{who:?}").to_lowercase();
         let mut election =
-            Self { contestant: who, programs, name, replicas: Vec::new(), started: 0, is_cut_off: false, starts };
+            Self { contestant: who, programs, name, replicas: Vec::new(), started: 0, is_cut_off: false };
         for _ in 0..size {
             let replica = election.new_replica(store)?;
             election.replicas.push(replica);
@@ -67,8 +64,7 @@ impl<'a> Election<'a> {
             proxy.black_hole();
         }
         let mut proxies = vec![proxy];
-        let go = |name| Command::new(self.programs.go.join(name));
-        let mut last = Vec::new();
+        let go = |name| apart(Command::new(self.programs.go.join(name)));
         let mut command = match self.contestant.program() {
             Program::ClientGo([lease, deadline, retry]) => {
                 let mut command = go("client-go");
@@ -82,26 +78,20 @@ impl<'a> Election<'a> {
                 command.args(["--key", &self.name, "--ttl", &LEASE_TTL.as_secs().to_string()]);
                 command
             }
-            program @ (Program::WithDeputy(_) | Program::WithoutDeputy(_)) => {
-                let mut command = Command::new(&self.programs.bellwether);
-                command.args(["exec", "--election", &self.name]).args(flags);
-                if let Program::WithoutDeputy(lease) = program {
-                    command.args(["--lease-ttl", lease]);
-                } else if let Program::WithDeputy(timings) = program {
-                    let (options, port) = behind_proxy(SidecarOptions::new("", "", &[]))?;
-                    proxies.push(port);
-                    command.args(WITH_DEPUTY).args(timings).args(options.arguments);
-                }
-                let script = format!("echo >>{}; exec sleep 1d", self.starts.path().display());
-                last.extend(["--", "sh", "-c", &script].map(str::to_owned));
+            Program::Bellwether(timings) => {
+                let mut command = apart(Command::new(&self.programs.bellwether));
+                let (options, port) = as_in_a_pod(SidecarOptions::new("", "", &[]))?;
+                command.args(["run", "--election", &self.name]).args(flags).args(timings).args(options.arguments);
+                command.envs(options.environment).args(["--advertise", &port.address().ip().to_string()]);
+                proxies.push(port);
                 command
             }
         };
-        command.args(["--identity", &name, "--http", &http.to_string(), "--telemetry", "127.0.0.1:0"]).args(last);
+        command.args(["--identity", &name, "--http", &http.to_string(), "--telemetry", "127.0.0.1:0"]);
         let log = Path::new("target/bench/log");
         fs::create_dir_all(log)?;
         command.stderr(File::create(log.join(&name))?);
-        let process = Process::spawn(apart(command))?;
+        let process = Process::spawn(command)?;
         let poller = Poller::start(http, PollerOptions { interval: POLL_INTERVAL, ..PollerOptions::default() })?;
         Ok(Replica { name, process, poller, http, proxies })
     }
@@ -156,9 +146,13 @@ impl<'a> Election<'a> {
         self.replicas.iter().flat_map(|replica| replica.poller.samples()).collect()
     }
 
-    /// How often a leader's command has started.
-    pub fn commands(&self) -> Result<u64> {
-        Ok(self.starts.path().metadata().context("the file of the commands is gone")?.len())
+    /// How often the running replicas have stopped leading because a deadline passed. A poll can miss a short gap.
+    pub fn pauses(&self) -> Result<u64> {
+        let of = |replica: &Replica| {
+            let status = HttpClient::new(replica.http, WAIT_TIMEOUT).get("/status?valid_for=0s")?.json();
+            status["jeopardy_episodes"].as_u64().context("the status does not count them")
+        };
+        self.replicas.iter().map(of).sum()
     }
 }
 

@@ -56,8 +56,8 @@ pub enum Change {
 pub struct Disturbance {
     /// The longest time between two answers of 200.
     pub gap: Duration,
-    /// How often the command was stopped and started again. `None` for a peer, which runs none.
-    pub restarts: Option<u64>,
+    /// How often a leader has stopped, however briefly. `None` for a peer, which does not count that.
+    pub pauses: Option<u64>,
     /// How many terms followed the first. `None` for a peer, which has none.
     pub new_terms: Option<usize>,
 }
@@ -67,10 +67,8 @@ impl Disturbance {
         let mut terms: Vec<u64> = answers.iter().filter_map(|answer| Some(answer.leading()?.term)).collect();
         terms.sort_unstable();
         terms.dedup();
-        let ours = who.is_bellwether().then_some((election.commands()?, terms.len()));
-        let (restarts, new_terms) =
-            ours.map(|(starts, terms)| (starts.saturating_sub(1), terms.saturating_sub(1))).unzip();
-        Ok(Self { gap: longest_gap(answers), restarts, new_terms })
+        let pauses = who.is_bellwether().then(|| election.pauses()).transpose()?;
+        Ok(Self { gap: longest_gap(answers), pauses, new_terms: pauses.map(|_| terms.len().saturating_sub(1)) })
     }
 }
 

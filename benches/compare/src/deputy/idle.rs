@@ -10,7 +10,7 @@ use support::ports::free_loopback_address;
 use support::sidecar::{Lock, LockStore};
 use support::{HttpClient, Process, wait_for, wait_for_some};
 
-use super::{Contestant, WITH_DEPUTY, start_store};
+use super::{Contestant, start_store};
 use crate::api_load::logged_token;
 use crate::elector::apart;
 use crate::environment::Programs;
@@ -48,14 +48,14 @@ fn requests(store: &LockStore, lock: Lock) -> Result<f64> {
     })
 }
 
-/// Without a deputy the sidecars have their defaults. Nobody polls them.
+/// The sidecars have their defaults, as in a pod or outside of one. Nobody polls them.
 pub fn measure(who: Contestant, programs: &Programs, size: usize, has_deputy: bool, time: Duration) -> Result<Idle> {
     let (store, mut replicas) = (start_store(who)?, Vec::new());
     let server = (who.lock() == Lock::Lease).then(|| store.api_server()).transpose()?;
     let token = server.map(|(server, namespace)| logged_token(server, namespace)).transpose()?;
     let kubeconfig = token.as_ref().zip(server).map(|(token, (it, _))| token.kubeconfig(it.address())).transpose()?;
     for place in 0..size {
-        let (http, mut command) = (free_loopback_address()?, Command::new(&programs.bellwether));
+        let (http, mut command) = (free_loopback_address()?, apart(Command::new(&programs.bellwether)));
         command.args(["run", "--election", "idle", "--identity", &place.to_string(), "--http", &http.to_string()]);
         command.args(["--telemetry", "127.0.0.1:0"]).stderr(Stdio::null());
         if let Some((kubeconfig, (_, namespace))) = kubeconfig.as_ref().zip(server) {
@@ -66,9 +66,10 @@ pub fn measure(who: Contestant, programs: &Programs, size: usize, has_deputy: bo
         }
         if has_deputy {
             let port = free_loopback_address()?.to_string();
-            command.args(WITH_DEPUTY).args(["--advertise", "127.0.0.1", "--heartbeat-port", &port]);
+            command.envs([("BELLWETHER_POD_IP", "127.0.0.1"), ("BELLWETHER_NODE_IP", "192.0.2.1")]);
+            command.args(["--heartbeat-port", &port]);
         }
-        replicas.push((Process::spawn(apart(command))?, http));
+        replicas.push((Process::spawn(command)?, http));
         wait_for("a sidecar answers", || Ok(HttpClient::new(http, WAIT_TIMEOUT).get("/leader").is_ok()))?;
     }
     sleep(SETTLE);

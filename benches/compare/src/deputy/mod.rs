@@ -1,5 +1,5 @@
-//! Elections with a deputy, with the recommended lease and with a long one. Beside them run elections without a deputy,
-//! with the default lease and with one as short as the failover time.
+//! Elections with the default deputy, with a failover time of one second, and with a long lease. Beside them run elections
+//! without a deputy, with the default lease and with a short one.
 
 mod election;
 mod faults;
@@ -23,10 +23,8 @@ use crate::environment::{Programs, Storage, runtime};
 use crate::group::in_parallel;
 use crate::stats::Times;
 
-/// What the manual recommends.
-const WITH_DEPUTY: [&str; 2] = ["--failover-time", "3s"];
-/// The lease that the chart chooses for `timings.failoverTime` alone. It survives the measured outage.
-const LONG_LEASE: [&str; 4] = ["--lease-ttl", "5m", "--keepalive-interval", "10s"];
+/// It survives the measured outage.
+const LONG_LEASE: [&str; 4] = ["--failover-time", "3s", "--lease-ttl", "5m"];
 
 pub const AMOUNTS: Amounts<Amount> = Amounts {
     // The idle time is a multiple of all intervals of renewals and reads.
@@ -34,7 +32,7 @@ pub const AMOUNTS: Amounts<Amount> = Amounts {
     quick: Amount { trials: 2, outage: Duration::from_secs(20), idle: Duration::from_secs(30), crowd: 12 },
 };
 /// How long the machine is kept busy.
-pub const BUSY_TIMES: Amounts<Duration> = Amounts { whole: Duration::from_hours(1), quick: Duration::from_mins(1) };
+pub const BUSY_TIMES: Amounts<Duration> = Amounts { whole: Duration::from_mins(30), quick: Duration::from_mins(1) };
 
 /// How much to measure.
 #[derive(Clone, Copy, Debug)]
@@ -49,13 +47,19 @@ pub struct Amount {
 
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, Serialize, Deserialize, VariantArray)]
 pub enum Contestant {
-    #[strum(serialize = "Deputy on etcd")]
+    #[strum(serialize = "Default on etcd")]
     Etcd,
-    #[strum(serialize = "Deputy on a Lease")]
+    #[strum(serialize = "Default on a Lease")]
     Lease,
-    #[strum(serialize = "Deputy on PostgreSQL")]
+    #[strum(serialize = "Default on PostgreSQL")]
     Postgres,
-    #[strum(serialize = "Deputy, Lease of 5 min")]
+    #[strum(serialize = "1 s on etcd")]
+    QuickEtcd,
+    #[strum(serialize = "1 s on a Lease")]
+    QuickLease,
+    #[strum(serialize = "1 s on PostgreSQL")]
+    QuickPostgres,
+    #[strum(serialize = "3 s, Lease of 5 min")]
     LongLease,
     #[strum(serialize = "No deputy, Lease of 15 s")]
     NoDeputy,
@@ -72,25 +76,24 @@ pub enum Contestant {
 /// What a contestant runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Program {
-    /// Bellwether with these further flags.
-    WithDeputy(&'static [&'static str]),
-    /// Bellwether with this lease.
-    WithoutDeputy(&'static str),
+    /// Bellwether as in a pod, with these further flags.
+    Bellwether(&'static [&'static str]),
     /// Its lease duration, renew deadline and retry period.
     ClientGo([&'static str; 3]),
     EtcdElection,
 }
 
 impl Contestant {
-    /// Those with the recommended settings.
-    pub const WITH_DEPUTY: [Self; 3] = [Self::Etcd, Self::Lease, Self::Postgres];
+    pub const DEFAULTS: [Self; 3] = [Self::Etcd, Self::Lease, Self::Postgres];
+    pub const ONE_SECOND: [Self; 3] = [Self::QuickEtcd, Self::QuickLease, Self::QuickPostgres];
 
     const fn program(self) -> Program {
         match self {
-            Self::Etcd | Self::Lease | Self::Postgres => Program::WithDeputy(&[]),
-            Self::LongLease => Program::WithDeputy(&LONG_LEASE),
-            Self::NoDeputy => Program::WithoutDeputy("15s"),
-            Self::NoDeputyShort => Program::WithoutDeputy("3s"),
+            Self::Etcd | Self::Lease | Self::Postgres => Program::Bellwether(&[]),
+            Self::QuickEtcd | Self::QuickLease | Self::QuickPostgres => Program::Bellwether(&["--failover-time", "1s"]),
+            Self::LongLease => Program::Bellwether(&LONG_LEASE),
+            Self::NoDeputy => Program::Bellwether(&["--failover-time", "off"]),
+            Self::NoDeputyShort => Program::Bellwether(&["--failover-time", "off", "--lease-ttl", "3s"]),
             Self::ClientGo => Program::ClientGo(["15s", "10s", "2s"]),
             Self::ClientGoShort => Program::ClientGo(["3s", "2s", "500ms"]),
             Self::EtcdElection => Program::EtcdElection,
@@ -98,23 +101,24 @@ impl Contestant {
     }
 
     pub const fn has_deputy(self) -> bool {
-        matches!(self.program(), Program::WithDeputy(_))
+        self.is_bellwether() && !matches!(self, Self::NoDeputy | Self::NoDeputyShort)
     }
 
     pub const fn is_bellwether(self) -> bool {
-        matches!(self.program(), Program::WithDeputy(_) | Program::WithoutDeputy(_))
+        matches!(self.program(), Program::Bellwether(_))
     }
 
-    /// Its failovers take five times as long as the others.
+    /// Its failovers take much longer than the others.
     const fn is_slow(self) -> bool {
         matches!(self, Self::NoDeputy | Self::ClientGo | Self::EtcdElection)
     }
 
     const fn lock(self) -> Lock {
         match self {
-            Self::Etcd | Self::EtcdElection => Lock::Etcd,
-            Self::Postgres => Lock::Postgres,
+            Self::Etcd | Self::QuickEtcd | Self::EtcdElection => Lock::Etcd,
+            Self::Postgres | Self::QuickPostgres => Lock::Postgres,
             Self::Lease
+            | Self::QuickLease
             | Self::LongLease
             | Self::NoDeputy
             | Self::NoDeputyShort
@@ -142,6 +146,12 @@ impl Deputies {
         self.total_losses.iter().find(|(of, _)| *of == who).map(|(_, time)| *time)
     }
 
+    /// The longest of its medians, in seconds.
+    pub fn failover(&self, who: Contestant) -> Option<f64> {
+        let (_, losses) = self.failovers.iter().find(|(of, _)| *of == who)?;
+        losses.iter().filter_map(|(_, times)| times.median()).max().map(|time| time.as_secs_f64())
+    }
+
     /// The shortest time for which its leader went on in any outage.
     pub fn outlasted(&self, who: Contestant) -> Option<Duration> {
         self.outages.iter().filter(|(of, ..)| *of == who).map(|(.., (led, _))| *led).min()
@@ -160,7 +170,13 @@ fn start_store(who: Contestant) -> Result<LockStore> {
 pub fn measure(programs: &Programs, amount: Amount) -> Result<Deputies> {
     let all = || Contestant::VARIANTS.iter().copied();
     eprintln!("deputy: failovers");
-    let failovers = in_parallel(all(), |who| Ok((who, faults::failovers(who, programs, amount)?)))?;
+    let failover = |who| Ok((who, faults::failovers(who, programs, amount)?));
+    let mut failovers = in_parallel(all().filter(|who| !Contestant::ONE_SECOND.contains(who)), failover)?;
+    // These replace a process every second. Beside the others they would saturate two cores, and delay all.
+    for who in Contestant::ONE_SECOND {
+        failovers.push(failover(who)?);
+    }
+    failovers.sort_by_key(|(who, _)| *who as usize);
     eprintln!("deputy: all replicas are killed");
     let total_losses = in_parallel(all(), |who| Ok((who, faults::total_loss(who, programs, amount)?)))?;
     let mut results = Deputies { failovers, total_losses, ..Deputies::default() };
@@ -173,12 +189,11 @@ pub fn measure(programs: &Programs, amount: Amount) -> Result<Deputies> {
     for &change in Change::VARIANTS {
         eprintln!("deputy: {change}");
         let measure = |who| Ok((who, change, faults::change(who, programs, change, amount)?));
-        results.changes.extend(in_parallel(Contestant::WITH_DEPUTY, measure)?);
+        results.changes.extend(in_parallel(Contestant::DEFAULTS, measure)?);
     }
     let idle = |who, size, has_deputy| idle::measure(who, programs, size, has_deputy, amount.idle);
     eprintln!("deputy: idle");
-    results.idle =
-        in_parallel(Contestant::WITH_DEPUTY, |who| Ok((who, 3, [idle(who, 3, false)?, idle(who, 3, true)?])))?;
+    results.idle = in_parallel(Contestant::DEFAULTS, |who| Ok((who, 3, [idle(who, 3, false)?, idle(who, 3, true)?])))?;
     // PostgreSQL has no connections for so many.
     for who in [Contestant::Etcd, Contestant::Lease] {
         results.idle.push((who, amount.crowd, [idle(who, amount.crowd, false)?, idle(who, amount.crowd, true)?]));
@@ -186,7 +201,7 @@ pub fn measure(programs: &Programs, amount: Amount) -> Result<Deputies> {
     Ok(results)
 }
 
-/// Runs one election on each store beside a busy loop for each core.
+/// Runs the default and one second on each store, beside a busy loop for each core.
 ///
 /// # Errors
 /// When a program does not start, or this process cannot create a control group.
@@ -197,5 +212,7 @@ pub fn measure_busy(programs: &Programs, time: Duration) -> Result<Vec<(Contesta
         Process::spawn(shell)
     };
     let _loops = (0..std::thread::available_parallelism()?.get()).map(busy_loop).collect::<Result<Vec<_>>>()?;
-    in_parallel(Contestant::WITH_DEPUTY, |who| Ok((who, faults::starved(who, programs, time)?)))
+    in_parallel([Contestant::DEFAULTS, Contestant::ONE_SECOND].concat(), |who| {
+        Ok((who, faults::starved(who, programs, time)?))
+    })
 }

@@ -46,8 +46,8 @@ fn outages(deputies: &Deputies) -> String {
 
 fn interruptions(all: impl Iterator<Item = Disturbance> + Clone) -> Row {
     let terms: Option<usize> = all.clone().map(|it| it.new_terms).sum();
-    let restarts: Option<u64> = all.map(|it| it.restarts).sum();
-    vec![("New terms", terms.map_or_default(whole)), ("Command stopped", restarts.map_or_default(whole))]
+    let pauses: Option<u64> = all.map(|it| it.pauses).sum();
+    vec![("New terms", terms.map_or_default(whole)), ("Leader stopped", pauses.map_or_default(whole))]
 }
 
 fn disturbance(first: Row, it: Disturbance) -> Row {
