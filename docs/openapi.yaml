@@ -946,7 +946,8 @@ paths:
         '503':
           description: >-
             The sidecar cannot decide yet. Do not run the job, and repeat the request with the same `run`. The possible causes are an
-            unreachable store, a previous run that may still be running, an unhealthy application, and a sidecar that is stopping.
+            unreachable store, too many jobs that wait for the store, a previous run that may still be running, an unhealthy application,
+            and a sidecar that is stopping.
           headers: *retry_headers
           content:
             application/json:
@@ -1864,7 +1865,9 @@ components:
       properties:
         name:
           type: string
-          description: The identity of the known leader. Empty if there is none, or if it cannot be known.
+          description: >-
+            The identity of the known leader. Empty if there is none, or if it cannot be known. If another program has written a name of
+            more than 1 KiB into the lock, it is shortened.
         identity:
           type: string
           description: This sidecar's identity.
@@ -1959,8 +1962,8 @@ components:
         deputy: &deputy
           type: object
           description: >-
-            The deputy, which is the standby that watches the leader for a fast failover. Missing without `--failover-time`, and on a
-            standby that knows of no deputy.
+            The deputy, which is the standby that watches the leader for a fast failover. Missing on a leader that wants no deputy,
+            and on a standby that knows of none.
           required: [identity, state]
           additionalProperties: false
           properties:
@@ -1971,6 +1974,9 @@ components:
                 The same values as in the metric `bellwether_deputy_state`. An `unfit` deputy may be unable to release the lock, and a
                 deputy on the `same_machine` would be lost together with the leader.
               enum: [missing, unfit, same_machine, ready]
+        why_no_deputy:
+          type: string
+          description: Present if this sidecar runs without the deputy that is the default in a pod, and says why.
         part:
           type: string
           enum: [candidate, observer]
@@ -2200,7 +2206,7 @@ components:
         session_ttl_ms: *milliseconds
         failover_time_ms:
           type: integer
-          description: Missing without `--failover-time`.
+          description: Missing if this sidecar uses no deputy.
     Endpoint:
       type: object
       required: [url, health, failed_operation, failure, version]
