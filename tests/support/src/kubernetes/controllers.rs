@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
+use serde_json::json;
 
 use super::{ApiServer, PodSecurity, kubernetes_binary, tail};
 use crate::Wait;
@@ -89,7 +90,18 @@ impl Elector {
     /// The same with a kube-scheduler, which has `ReleaseOnCancel`. `None`: this machine has none.
     pub fn start_releasing(server: &ApiServer, namespace: &str, lease: &str) -> Result<Option<Self>> {
         let Ok(program) = kubernetes_binary("kube-scheduler") else { return Ok(None) };
-        Self::spawn(Command::new(program), server, namespace, lease).map(Some)
+        // Other tests use this server, and rely on nobody scheduling their pods. No pod asks for a scheduler of this name.
+        let settings = json!({
+            "apiVersion": "kubescheduler.config.k8s.io/v1",
+            "kind": "KubeSchedulerConfiguration",
+            "clientConnection": {"kubeconfig": server.admin_kubeconfig()},
+            "profiles": [{"schedulerName": "schedules-nothing"}],
+        });
+        let file = server.admin_kubeconfig().with_file_name(format!("scheduler-{namespace}.json"));
+        std::fs::write(&file, settings.to_string())?;
+        let mut command = Command::new(program);
+        command.arg("--config").arg(file);
+        Self::spawn(command, server, namespace, lease).map(Some)
     }
 
     fn spawn(mut command: Command, server: &ApiServer, namespace: &str, lease: &str) -> Result<Self> {
