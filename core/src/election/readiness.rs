@@ -16,14 +16,14 @@ const JOB_DELAY: Duration = Duration::from_secs(3);
 /// What a candidate says about its pod.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Readiness {
-    /// Nothing: it has no pod, cannot read it, or is of an older version.
+    /// Nothing: it has no pod, or cannot read it.
     #[default]
     Unknown,
     /// The pod's condition `Ready` is true.
     Ready,
     /// That condition is not true.
     NotReady,
-    /// The pod ends with its task, and does not serve as the replicas do. Older versions take it for not ready.
+    /// The pod ends with its task, and does not serve as the replicas do.
     OfJob,
 }
 

@@ -29,6 +29,7 @@ pub struct LeaderJson {
     ready: Option<bool>,
     #[serde(default, skip_serializing_if = "Not::not")]
     job: bool,
+    /// Without this, standbys of 0.6.0 do not say whether they have a worker.
     #[serde(default, skip_serializing_if = "Not::not")]
     workers: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -74,7 +75,7 @@ impl LeaderJson {
             ready: term.readiness.field(),
             job: term.readiness.is_of_job(),
             keepalive_ms: term.keepalive_interval.map(millis),
-            workers: term.knows_workers,
+            workers: true,
             address,
             heartbeat: HeartbeatJson::of(term.peer.as_ref(), term.deputy.as_ref()),
         }
@@ -88,7 +89,6 @@ impl LeaderJson {
             priority: self.priority.map(Priority),
             readiness: Readiness::from_fields(self.ready, self.job),
             keepalive_interval: self.keepalive_ms.map(Duration::from_millis),
-            knows_workers: self.workers,
             address: self.address.read(),
             peer: self.heartbeat.peer(),
             deputy: self.heartbeat.deputy(),

@@ -74,8 +74,6 @@ pub enum Excuse {
     SharedIdentity,
     /// client-go may take a free lock first.
     ClientGoClaims,
-    /// A dead successor may be taken for a live one.
-    OlderSuccessor,
     /// A named successor refuses the handover.
     WaitingSuccessor,
     /// Nobody leads for a minute after the prefix was deleted.
@@ -86,8 +84,6 @@ pub enum Excuse {
     DeadFront,
     /// A leader has no deputy.
     BlockedPort,
-    /// A failover takes the whole lease, because an older sidecar has dropped the deputy.
-    HiddenDeputy,
     /// A candidate outlasts only a short outage, or does not lead.
     RaisedLease,
 }
@@ -129,13 +125,11 @@ impl Excuse {
             Self::QueueOrder => (LIMITS, "the candidate with the oldest key leads"),
             Self::SharedIdentity => ("docs/runbooks/README.md", "another process has its identity"),
             Self::ClientGoClaims => (LIMITS, "ignore Bellwether's ranking"),
-            Self::OlderSuccessor => ("CHANGELOG.md", "so a leader hands over to it even if it is dead"),
             Self::WaitingSuccessor => (LIMITS, "while it is not allowed to acquire the lock"),
             Self::UnknownLease => (LIMITS, "has not yet read the leader's TTL waits for one minute"),
             Self::FullList => (LIMITS, "knows only the three listed standbys"),
             Self::DeadFront => (LIMITS, "If all eight have died, a failover can wait"),
             Self::BlockedPort => ("docs/deputy.md", "if the port is blocked"),
-            Self::HiddenDeputy => ("CHANGELOG.md", "its writes can remove a dead leader's deputy"),
             Self::RaisedLease => ("docs/postgres.md", "leaders keep to the old lease TTL for one hour"),
         }
     }

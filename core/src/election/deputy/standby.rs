@@ -212,7 +212,7 @@ impl StandbySide {
         }
     }
 
-    /// Begins again with another term or process. A missing `peer` changes nothing: an older version may have dropped it.
+    /// Begins again with another term or process. A missing `peer` changes nothing: in etcd, it may not have been read yet.
     fn follow(&mut self, now: Instant, leader: &SeenLeader, out: &mut Outbox) {
         let is_same =
             |it: &Called| it.token == leader.token && leader.peer.as_ref().is_none_or(|peer| *peer == it.peer);

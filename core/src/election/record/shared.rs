@@ -142,12 +142,10 @@ pub struct NotedTerm {
     pub token: Revision,
     /// How long an answer of that sidecar is valid at most. Only in a [`Plain`](super::RecordKind::Plain) store.
     pub answer_validity: Option<Duration>,
-    /// `--priority` of that sidecar. `None` if an older version wrote the record last: it drops what it does not know.
+    /// `--priority` of that sidecar. `None` if an older version wrote the record last.
     pub priority: Option<Priority>,
     /// What it says about its pod.
     pub readiness: Readiness,
-    /// Its leader keeps what the standbys say about their workers. An older version drops that, and this mark.
-    pub knows_workers: bool,
     /// Its `--keepalive-interval`, if that is longer than the default. The election does not read it.
     pub keepalive_interval: Option<Duration>,
     /// The address of its leader port.
@@ -171,7 +169,6 @@ impl NotedTerm {
             answer_validity: None,
             priority: None,
             readiness: Readiness::Unknown,
-            knows_workers: false,
             keepalive_interval: None,
             address: None,
             peer: None,

@@ -53,7 +53,6 @@ impl RecordLock {
             if source == Source::Answer && !self.reads.is_notified() {
                 self.watch.expect_event_by(now.boot.after(self.overdue_after()));
             }
-            self.note_stated_deputy();
             self.check_noted_term();
             self.confirm(now);
         }

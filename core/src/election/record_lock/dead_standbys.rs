@@ -24,7 +24,7 @@ const CHECKED_MAX: usize = 12;
 pub(super) struct DeadStandbys {
     suspects: BTreeMap<Identity, Suspect>,
     /// These are not asked again in this term, so that a standby without a connection costs only one write. A removed
-    /// standby is among them: if it enters again, it is alive, and too old to write a nonce.
+    /// standby is among them: if it enters again, it is alive.
     checked: VecDeque<Identity>,
 }
 
@@ -89,8 +89,8 @@ impl DeadStandbys {
     }
 }
 
-/// For a claim: removes the standbys that have not responded to the last leader. The new leader would take them for
-/// standbys of an older version, and hand over to them without an acceptance.
+/// For a claim: removes the standbys that have not responded to the last leader. A later leader of 0.6.0 would hand
+/// over to an entry without a nonce, and would not wait for an acceptance.
 pub(super) fn remove_unresponsive(standbys: &mut Vec<NotedStandby>, last_term: Option<&NotedTerm>) {
     if last_term.is_some_and(|term| term.peer.is_some()) {
         standbys.retain(|entry| entry.nonce.is_some());

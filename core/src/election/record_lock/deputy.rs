@@ -3,29 +3,12 @@
 
 use super::RecordLock;
 use crate::election::contract::{LeaderDeadlines, LockUpdate, Naming, SeenHolder, SeenLeader, StandbyLockTask};
-use crate::election::heartbeat::{NamedDeputy, Peer};
-use crate::election::record::{NotedTerm, RecordNote, RecordSpec, SharedRecord};
+use crate::election::heartbeat::NamedDeputy;
+use crate::election::record::{NotedTerm, RecordNote, SharedRecord};
 use crate::protections::Sabotage;
 use crate::time::Instant;
 
-/// What one write of a leader says about its heartbeat. A standby of an older version drops that when it writes, and a
-/// dead leader cannot state it again. But each write of a leader has another spec, so the spec shows that it still holds.
-#[derive(Clone, Debug)]
-pub(super) struct StatedDeputy {
-    spec: RecordSpec,
-    peer: Peer,
-    deputy: Option<NamedDeputy>,
-}
-
 impl RecordLock {
-    /// After a change of the record.
-    pub(super) fn note_stated_deputy(&mut self) {
-        let Some(record) = self.observed.record().filter(|_| self.settings.peer().is_some()) else { return };
-        if let Some(NotedTerm { peer: Some(peer), deputy, .. }) = record.term().cloned() {
-            self.stated_deputy = Some(Box::new(StatedDeputy { spec: record.spec.clone(), peer, deputy }));
-        }
-    }
-
     /// The right of the last renewal, limited by the deputy's promise. While it lasts, no other candidate has claimed.
     pub(super) fn limited_deadlines(&self) -> Option<LeaderDeadlines> {
         self.hold.deadlines().map(|deadlines| {
@@ -88,9 +71,7 @@ impl RecordLock {
         if identity == self.settings.identity {
             return SeenHolder::NoOtherLeader;
         }
-        let stated =
-            self.stated_deputy.as_ref().filter(|it| Some(&it.spec) == self.observed.record().map(|it| &it.spec));
-        let (peer, deputy) = stated.map_or((None, None), |it| (Some(it.peer.clone()), it.deputy.clone()));
+        let (peer, deputy) = (term.peer.clone(), term.deputy.clone());
         let (read_sent, is_at_front) = (self.reads.last_sent(), self.is_listed());
         SeenHolder::Leader(SeenLeader { identity, token: term.token, peer, deputy, read_sent, is_at_front })
     }

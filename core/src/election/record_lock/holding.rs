@@ -62,7 +62,6 @@ impl RecordLock {
             answer_validity,
             priority: Some(self.settings.priority),
             readiness: self.link.desired.readiness,
-            knows_workers: true,
             keepalive_interval: self.settings.timings.slow_keepalive_interval(),
             address: self.settings.address.clone(),
             peer: self.settings.peer().cloned(),
@@ -91,9 +90,9 @@ impl RecordLock {
             write.note.term = Some(self.noted_term(now, won.token, &write.spec));
             write.note.standbys.retain(|standby| standby.identity != self.settings.identity);
         } else if let Some(term) = write.note.term.as_mut().filter(|term| term.holder == self.me) {
-            // A standby of an older version drops these.
+            // A process that has resumed the term may have other settings.
             (term.priority, term.address) = (Some(self.settings.priority), self.settings.address.clone());
-            (term.readiness, term.knows_workers) = (self.link.desired.readiness, true);
+            term.readiness = self.link.desired.readiness;
             term.keepalive_interval = self.settings.timings.slow_keepalive_interval();
             (term.acquired, term.lease) = (write.spec.acquired, write.spec.duration);
         } else if let Some(won) = self.hold.claim() {

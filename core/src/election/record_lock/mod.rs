@@ -43,7 +43,6 @@ use super::term_log::TermLog;
 use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
 use dead_standbys::DeadStandbys;
-use deputy::StatedDeputy;
 use parts::{
     Campaign, Contact, History, Hold, Inheritance, ListEntry, ObservedRecord, Reads, RecordWatch, Source, Writes,
 };
@@ -71,7 +70,6 @@ pub(super) struct RecordLock {
     observed: ObservedRecord,
     history: History,
     dead_standbys: DeadStandbys,
-    stated_deputy: Option<Box<StatedDeputy>>,
     last_renewal: Option<Box<LastRenewal>>,
 
     // How it talks to the store.
@@ -103,7 +101,6 @@ impl RecordLock {
             observed: ObservedRecord::unknown(settings.timings.lease_ttl()),
             history: History::EMPTY,
             dead_standbys: DeadStandbys::default(),
-            stated_deputy: None,
             last_renewal: None,
             contact: Contact::new(now.boot),
             response_time: ResponseTime::default(),

@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::RecordLock;
 use super::parts::{Seniority, WriteKind};
 use crate::election::readiness::Readiness;
-use crate::election::record::{NotedStandby, NotedTerm, RecordWrite, STANDBYS_MAX, SharedRecord};
+use crate::election::record::{NotedStandby, RecordWrite, STANDBYS_MAX, SharedRecord};
 use crate::ids::Priority;
 use crate::protections::Sabotage;
 use crate::time::ClockReading;
@@ -101,21 +101,18 @@ impl RecordLock {
     fn entry_delay_max(&self) -> Option<Duration> {
         let (me, line) = (self.own_entry(), self.observed.standbys());
         let term = self.observed.record()?.term();
-        let leader_priority = term.and_then(|term| term.priority);
         if let Some(entry) = line.iter().find(|standby| standby.identity == me.identity) {
-            // A leader of an older version would drop the correction with each renewal. And two processes with one
-            // name must not correct each other forever.
+            // Two processes with one name must not correct each other forever.
             let is_of_twin =
                 self.entry.seniority() >= Seniority::Listed && entry.nonce.is_some() && entry.nonce != me.nonce;
             if is_of_twin || !self.link.is_standing_by() {
                 return None;
             }
-            let drops_readiness = may_be_dropped(me.readiness, entry.readiness, term);
-            let kept = NotedStandby { readiness: if drops_readiness { entry.readiness } else { me.readiness }, ..me };
-            let corrects = (*entry != kept && leader_priority.is_some()) || self.link.desired.is_pod_deleted;
+            // A holder that is no sidecar does not read the entry.
+            let corrects = (*entry != me && term.is_some()) || self.link.desired.is_pod_deleted;
             return corrects.then_some(FIRST_ENTRY_DELAY_MAX);
         }
-        let mut others = line.iter().map(|standby| standby.priority).chain(leader_priority);
+        let mut others = line.iter().map(|standby| standby.priority).chain(term.and_then(|term| term.priority));
         let is_readier = line.iter().any(|other| other.readiness.turn() > me.readiness.turn());
         let relieves_job = term.is_some_and(|term| term.readiness.is_of_job()) && !me.readiness.is_of_job();
         let can_work_better = me.has_worker && line.iter().any(|other| !other.has_worker);
@@ -162,12 +159,10 @@ impl RecordLock {
 
     fn own_entry(&self) -> NotedStandby {
         let settings = &self.settings;
-        // Otherwise the standbys would write this again after each renewal of an older leader.
-        let is_kept = self.observed.record().and_then(SharedRecord::term).is_some_and(|term| term.knows_workers);
         NotedStandby {
             priority: if self.wants_to_claim() { self.link.shown_priority(settings.priority) } else { Priority(0) },
             readiness: self.link.desired.readiness,
-            has_worker: self.link.desired.has_worker && is_kept && self.wants_to_claim(),
+            has_worker: self.link.desired.has_worker && self.wants_to_claim(),
             nonce: Some(settings.nonce),
             ..NotedStandby::new(settings.identity.clone(), settings.pod_revision.clone())
         }
@@ -222,17 +217,6 @@ impl RecordLock {
         let mut after_me = self.other_standbys();
         after_me.retain(|standby| !before.contains(&standby) && Some(&standby.identity) != successor);
         after_me
-    }
-}
-
-/// Whether a leader of an older version may have turned the `own` readiness into the `listed` one.
-fn may_be_dropped(own: Readiness, listed: Readiness, term: Option<&NotedTerm>) -> bool {
-    let Some(term) = term else { return listed == Readiness::Unknown };
-    match (own, listed) {
-        // Only a leader in a Job's pod needs the difference.
-        (Readiness::OfJob, Readiness::NotReady) => !term.readiness.is_of_job(),
-        (Readiness::OfJob, Readiness::Unknown) if term.knows_workers => false,
-        _ => listed == Readiness::Unknown && term.readiness == Readiness::Unknown,
     }
 }
 

@@ -36,11 +36,7 @@ impl RecordLock {
             self.link.notify(LockUpdate::Standbys(self.observed.standbys().iter().filter_map(standby).collect()));
         }
         let Some(to) = self.link.proposed_successor() else { return };
-        let has_accepted = self.noted_successor().is_some_and(|noted| noted.identity == *to && noted.has_accepted);
-        // An older version cannot accept, so its place in the list must do.
-        let is_older =
-            self.observed.standbys().iter().any(|it| it.identity == *to && self.dead_standbys.nonce_of(it).is_none());
-        if has_accepted || is_older {
+        if self.noted_successor().is_some_and(|noted| noted.identity == *to && noted.has_accepted) {
             self.link.notify(LockUpdate::SuccessorChecked(Ok(())));
         }
     }
@@ -62,12 +58,7 @@ impl RecordLock {
 
     /// Whether a leader must renew at once, because the record does not say what it wants the standbys to know.
     pub(super) fn has_outdated_note(&self) -> bool {
-        let term = self.observed.record().and_then(|record| record.term());
-        let is_slow = self.settings.timings.slow_keepalive_interval().is_some();
-        let lacks_fields =
-            term.is_some_and(|term| term.priority.is_none() || (is_slow && term.keepalive_interval.is_none()));
-        self.link.leading_term().is_some()
-            && (lacks_fields || self.noted_successor() != self.successor_to_write().as_ref())
+        self.link.leading_term().is_some() && self.noted_successor() != self.successor_to_write().as_ref()
     }
 
     /// When this candidate accepts, if the leader waits for that. It must then be able to claim a released lock at once.

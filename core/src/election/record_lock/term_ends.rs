@@ -184,7 +184,7 @@ impl RecordLock {
         match deputy {
             Some(deputy) if *deputy == self.settings.identity => TermEnd::Released,
             Some(_) if is_watched && self.terms.is_port_dead(now) => TermEnd::ReleasedByDeputy,
-            // A leader of an older version leaves its deputy in the record that it releases.
+            // In a record from before 0.6.0, the leader may have left its deputy in its own release.
             Some(_) => TermEnd::Unknown,
             None if has_heartbeat && !is_free && !is_watched => TermEnd::Unknown,
             None => TermEnd::Released,

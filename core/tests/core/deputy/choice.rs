@@ -164,7 +164,7 @@ fn an_outage_of_the_store_does_not_use_up_a_standbys_time_to_respond() {
 }
 
 #[test]
-fn no_leader_takes_a_dead_standby_whose_nonce_was_removed_for_an_older_version() {
+fn no_leader_hands_over_to_a_dead_standby_whose_nonce_was_removed() {
     for (store, leader) in [(LEASE, A), (LEASE, B), (ROW, A), (ROW, B)] {
         let mut stage = Stage::with_standbys(store, 2);
         stage.kill(C);

@@ -1,4 +1,4 @@
-//! Something hinders a standby: a blocked port, an older version, a silent watch, or a store that refuses its writes.
+//! Something hinders a standby: a blocked port, a silent watch, or a store that refuses its writes.
 
 use std::time::Duration;
 
@@ -23,20 +23,6 @@ fn a_blocked_heartbeat_port_costs_etcd_ever_fewer_reads() {
         |effect| matches!(effect, Effect::Etcd(EtcdEffect::Request(it)) if it.call.operation() == Operation::ReadLeader),
     );
     assert!(dials >= 10 && reads <= 1, "{reads} reads for {dials} connections");
-}
-
-/// A dead leader cannot state its deputy again.
-#[test]
-fn a_deputy_releases_a_record_from_which_a_standby_of_an_older_version_has_dropped_it() {
-    let mut stage = Stage::with_standbys(ROW, 1);
-    stage.kill(A);
-    let Store::Row(store) = &mut stage.store else { panic!("the lock is a row") };
-    let mut row = store.record().expect("the row exists").clone();
-    let term = row.note.term.as_mut().expect("it has a term");
-    (term.peer, term.deputy) = (None, None);
-    row.version.0 += 1;
-    store.put(Some(row));
-    assert!(stage.live_until(P + MOMENT, |stage| stage.leader() == Some(B)).is_some());
 }
 
 #[test]

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Event, FOREIGN_SILENCE_MAX, Holder, NotLeading, NotedTerm, Reason, RecordSpec, Settings,
-};
+use bellwether_core::election::{Event, FOREIGN_SILENCE_MAX, Holder, NotLeading, Reason, RecordSpec, Settings};
 use bellwether_core::time::WallTime;
 use bellwether_core::timings::{Timings, TimingsRequest};
 
@@ -100,17 +98,6 @@ fn a_leader_that_is_stopped_releases_an_emptied_record_no_earlier() {
         stage.catch_up();
         assert!(stage.exited && stage.api.object().holder().is_none());
     }
-}
-
-#[test]
-fn a_renewal_notes_the_fields_again_that_an_older_standby_has_dropped() {
-    let mut stage = LeaseCandidateTest::leader();
-    let term = stage.api.object().note.term.clone();
-    stage
-        .api
-        .edit(|object| object.note.term = term.clone().map(|term| NotedTerm { acquired: None, lease: None, ..term }));
-    stage.live(T / 3);
-    assert_eq!(stage.api.object().note.term, term);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use bellwether_core::election::{
     AppHealth, AppHealthCheck, Event, HandoverRefusal, Holder, NotLeading, NotedStandby, NotedSuccessor, NotedTerm,
     Reason, SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
-use bellwether_core::ids::{Address, Epoch, Identity, Nonce, PodRevision, Priority, Protocol, Revision};
+use bellwether_core::ids::{Epoch, Identity, Nonce, PodRevision, Priority, Revision};
 use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::api_server::ApiServerModel;
@@ -110,13 +110,6 @@ fn a_listed_standby_that_does_not_accept_is_refused_and_leaves_the_list() {
 }
 
 #[test]
-fn a_listed_standby_of_an_older_version_need_not_accept() {
-    let mut stage = leader(settings(), &[NotedStandby::new(Identity::new("old"), None)]);
-    ask(&mut stage, "old");
-    assert_eq!(stage.last_reason(), Some(Reason::Resigned));
-}
-
-#[test]
 fn a_standby_accepts_only_while_it_can_lead_and_then_claims_before_the_listed_ones() {
     let listed = ["a", "b", "c"].map(|name| entry(name, 0));
     let mut stage = standby(Settings { application: AppHealthCheck::Checked, ..settings() }, &listed);
@@ -190,19 +183,13 @@ fn a_standby_shows_its_priority_only_while_it_can_lead() {
 }
 
 #[test]
-fn a_standby_corrects_its_entry_but_does_not_fight_an_older_leader_or_a_twin() {
+fn a_standby_corrects_its_entry_but_does_not_fight_a_twin() {
     let of_other_process = NotedStandby { nonce: Some(Nonce(8)), ..entry(ME, 0) };
     let mut stage = standby(settings(), std::slice::from_ref(&of_other_process));
     assert_eq!(stage.api.object().note.standbys, [entry(ME, 0)]);
-    for (standby, leader) in [(of_other_process, Some(Priority(0))), (NotedStandby::new(Identity::new(ME), None), None)]
-    {
-        stage.api.edit(|object| {
-            object.note.standbys = vec![standby.clone()];
-            object.note.term.as_mut().expect("the rival leads").priority = leader;
-        });
-        stage.live(SECOND);
-        assert_eq!(stage.api.object().note.standbys, [standby]);
-    }
+    stage.api.edit(|object| object.note.standbys = vec![of_other_process.clone()]);
+    stage.live(SECOND);
+    assert_eq!(stage.api.object().note.standbys, [of_other_process]);
 }
 
 #[test]
@@ -216,28 +203,4 @@ fn the_leader_asks_a_higher_standby_after_the_wait_which_a_restart_begins_again(
     assert!(stage.leads(), "it does not know yet whether b is alive");
     note_successor(&mut stage, "b", true);
     assert_eq!(stage.last_reason(), Some(Reason::Outranked));
-}
-
-/// `force-release` would otherwise watch too briefly.
-#[test]
-fn a_slow_renewal_interval_is_noted_again_at_once() {
-    let (lease_ttl, keepalive_interval) = (Some(Duration::from_secs(60)), Some(Duration::from_secs(40)));
-    let timings = Timings::new(TimingsRequest { lease_ttl, keepalive_interval, ..TimingsRequest::default() }).unwrap();
-    let mut stage = leader(Settings { timings, ..settings() }, &[]);
-    stage.api.edit(|object| object.note.term.as_mut().unwrap().keepalive_interval = None);
-    stage.catch_up();
-    assert_eq!(stage.api.object().term().unwrap().keepalive_interval, keepalive_interval);
-}
-
-#[test]
-fn the_leader_writes_its_address_again_when_an_older_standby_has_dropped_it() {
-    let address = Some(Address::new("me:1", Protocol::Http));
-    let mut stage = leader(Settings { address: address.clone(), ..settings() }, &[]);
-    stage.api.edit(|object| {
-        object.note.term = object.note.term.take().map(|it| NotedTerm::new(it.holder, it.epoch, it.token));
-    });
-    stage.catch_up();
-    let mut other = LeaseCandidateTest::of(stage.api, Settings { identity: Identity::new("b"), ..settings() });
-    other.answer();
-    assert_eq!(other.view().leader_address, address);
 }

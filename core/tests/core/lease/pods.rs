@@ -82,19 +82,6 @@ fn a_new_pod_that_had_no_place_or_lost_it_is_first_when_it_becomes_ready() {
 }
 
 #[test]
-fn a_dropped_readiness_is_written_again_unless_the_leader_drops_it() {
-    for (of_leader, written) in [(Readiness::Ready, Readiness::NotReady), (Readiness::Unknown, Readiness::Unknown)] {
-        let mut stage = joined("new", PodCondition::NotReady, &[]);
-        stage.api.edit(|object| {
-            object.note.standbys[0].readiness = Readiness::Unknown;
-            object.note.term.as_mut().expect("a sidecar leads").readiness = of_leader;
-        });
-        stage.live(SECOND);
-        assert_eq!(stage.api.object().note.standbys[0].readiness, written);
-    }
-}
-
-#[test]
 fn a_standby_whose_pod_is_deleted_leaves_the_list() {
     let mut stage = joined("new", PodCondition::Ready, &[old("a", Readiness::Ready)]);
     stage.event(Event::PodDeleted { deadline: stage.now().after(T) });
@@ -116,21 +103,6 @@ fn a_leader_whose_kubelet_is_silent_tries_the_next_standby_if_one_has_died() {
 fn a_pod_that_is_not_ready_takes_the_place_of_a_jobs_pod() {
     let stage = joined("old", PodCondition::NotReady, &["a", "b", "c"].map(|name| old(name, Readiness::OfJob)));
     assert_eq!(names(&stage), ["a", "b", ME]);
-}
-
-#[test]
-fn a_jobs_pod_does_not_correct_its_entry_for_a_leader_that_may_drop_the_mark_again() {
-    for (of_leader, written) in [(Readiness::Ready, Readiness::NotReady), (Readiness::OfJob, Readiness::OfJob)] {
-        let mut stage = joined("new", PodCondition::Ready, &[]);
-        stage.event(Event::PodLife { ends_by: None, is_of_job: true });
-        stage.live(SECOND);
-        stage.api.edit(|object| {
-            object.note.standbys[0].readiness = Readiness::NotReady;
-            object.note.term.as_mut().expect("a sidecar leads").readiness = of_leader;
-        });
-        stage.live(SECOND);
-        assert_eq!(stage.api.object().note.standbys[0].readiness, written);
-    }
 }
 
 #[test]

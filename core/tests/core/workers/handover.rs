@@ -176,12 +176,12 @@ fn listed(name: &str, revision: &str, has_worker: bool) -> NotedStandby {
 }
 
 /// The list of a record, after an old pod has had a worker for two seconds.
-fn list_with_me(knows_workers: bool, others: &[NotedStandby]) -> Vec<(String, bool)> {
+fn list_with_me(others: &[NotedStandby]) -> Vec<(String, bool)> {
     let mut api = ApiServerModel::new();
     api.rival_writes(stage::RIVAL, T, 1);
     api.edit(|object| {
         let term = NotedTerm::new(Holder::new(stage::RIVAL), Epoch(0), Revision(1));
-        object.note.term = Some(NotedTerm { priority: Some(Priority(0)), knows_workers, ..term });
+        object.note.term = Some(NotedTerm { priority: Some(Priority(0)), ..term });
     });
     let mut stage =
         LeaseCandidateTest::of(api, Settings { pod_revision: Some(PodRevision::new("old")), ..stage::settings() });
@@ -193,10 +193,9 @@ fn list_with_me(knows_workers: bool, others: &[NotedStandby]) -> Vec<(String, bo
 }
 
 #[test]
-fn in_a_full_list_a_worker_gets_a_place_unless_the_leader_would_drop_what_it_says() {
+fn in_a_full_list_a_worker_gets_a_place() {
     let entry = |name: &str, has_worker| (name.to_owned(), has_worker);
     let of = |revision| ["a", "b", "c"].map(|name| listed(name, revision, false));
-    assert_eq!(list_with_me(true, &of("old")), [entry(ME, true), entry("a", false), entry("b", false)]);
-    assert_eq!(list_with_me(true, &of("new")), [entry("a", false), entry("b", false), entry(ME, true)]);
-    assert_eq!(list_with_me(false, &of("old")), ["a", "b", "c"].map(|name| entry(name, false)));
+    assert_eq!(list_with_me(&of("old")), [entry(ME, true), entry("a", false), entry("b", false)]);
+    assert_eq!(list_with_me(&of("new")), [entry("a", false), entry("b", false), entry(ME, true)]);
 }

@@ -7,7 +7,7 @@ use bellwether_core::protections::Sabotage;
 use bellwether_core::time::{ClockReading, Instant, WallTime};
 use bellwether_core::timings::{FAILOVER_TIME_MIN, PING_INTERVAL_MAX, StopTime, Timings, TimingsRequest};
 
-use self::Fault::{Cut, Deafness, Delay, Failover, Freeze, Isolation, OlderStandby, Resignation, Restart};
+use self::Fault::{Cut, Deafness, Delay, Failover, Freeze, Isolation, Resignation, Restart};
 use self::Sight::{EarlySuccessor, LateWrite, OldRenewal, ResumedTerm, Rewrite, SecondDeputy};
 use crate::deputy::step::Step::{self, Join, Tick};
 
@@ -64,8 +64,6 @@ pub(crate) enum Fault {
     /// A process dies, and the next one starts with its saved state.
     Restart,
     Resignation,
-    /// It writes the record without `peer` and `deputy`.
-    OlderStandby,
     /// PostgreSQL promotes a replica server, which may lack writes. etcd elects another leader.
     Failover,
 }
@@ -117,7 +115,7 @@ impl Bound {
     }
 }
 
-const ALL: &[Fault] = &[Delay, Cut, Freeze, Isolation, Restart, Resignation, OlderStandby, Failover];
+const ALL: &[Fault] = &[Delay, Cut, Freeze, Isolation, Restart, Resignation, Failover];
 const OF_TIMING: &[Fault] = &[Delay, Cut, Freeze];
 
 /// What a fault in the first tick can show within five.

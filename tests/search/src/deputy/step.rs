@@ -22,7 +22,6 @@ pub(crate) enum Step {
     Deafen(u8),
     Restart(u8),
     Resign(u8),
-    DropFields,
     /// With this many lost writes.
     FailOver(u8),
 

@@ -17,8 +17,7 @@ const UNKNOWN_ONE_IN: u64 = 3;
 pub(crate) enum Revisions {
     /// No candidate knows its revision.
     Unknown,
-    /// Pods that start from then on have a new revision. One candidate may not know its revision, like a program that
-    /// is too old to know revisions.
+    /// Pods that start from then on have a new revision. One candidate may not know its revision.
     Change { at: u64, unknown_to: Option<usize> },
     /// Each update brings a revision of its own.
     ByUpdate,

@@ -281,7 +281,7 @@ impl<S: Store> World<S> {
         self.record_result(effects_per_input_are_bounded(node, count, S::EFFECTS_MAX));
     }
 
-    fn carry_out_one(&mut self, node: usize, mut effect: Effect) {
+    fn carry_out_one(&mut self, node: usize, effect: Effect) {
         let life = self.nodes[node].life;
         if self.traces_turns {
             self.note(format!("{node} → {effect:?}"));
@@ -295,10 +295,10 @@ impl<S: Store> World<S> {
             );
         }
         if let Some(succession) = &mut self.succession {
-            succession.on_effect(node, self.now, &self.nodes[node].identity, &mut effect);
+            succession.on_effect(node, &effect);
         }
         self.requests += u64::from(matches!(effect, Effect::Etcd(_) | Effect::Record(_)));
-        self.note_effect_for_deputies(node, &mut effect);
+        self.note_effect_for_deputies(node, &effect);
         match effect {
             Effect::Etcd(_) | Effect::Record(_) | Effect::SetLabel(_) => S::carry_out(self, node, effect),
             Effect::Heartbeat(effect) => self.carry_out_heartbeat(node, effect),

@@ -28,7 +28,6 @@ impl State {
             Step::Join => return self.join(search),
             Step::Restart(replica) => return self.restart(search, replica),
             Step::Resign(replica) => self.network.send(replica, Body::Local(Input::Resign)),
-            Step::DropFields => self.write_as_stranger(search, self.store.write_without_fields()),
             Step::StrangerClaims => {
                 let claim = self.store.claim_of_stranger(search.bound.lease, self.now(search, STRANGER));
                 self.write_as_stranger(search, claim);

@@ -22,7 +22,6 @@ impl Step {
             Self::Deafen(_) => Fault::Deafness,
             Self::Restart(_) => Fault::Restart,
             Self::Resign(_) => Fault::Resignation,
-            Self::DropFields => Fault::OlderStandby,
             Self::FailOver(_) => Fault::Failover,
             Self::Tick | Self::Wake(_) | Self::Deliver(_) | Self::Join | Self::StrangerClaims => return None,
             Self::LetGo(_) | Self::Thaw(_) | Self::Reconnect(_) => return None,
@@ -124,7 +123,6 @@ impl State {
     }
 
     fn faults_of_store(&self, faults: &mut Vec<Step>) {
-        faults.extend(self.store.write_without_fields().map(|_| Step::DropFields));
         let is_possible = |lost: &u8| self.store.losable().is_some_and(|most| usize::from(*lost) <= most);
         faults.extend((0..=LOST_MAX).filter(is_possible).map(Step::FailOver));
     }

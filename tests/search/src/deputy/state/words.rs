@@ -29,7 +29,6 @@ impl State {
             Step::Reconnect(replica) => format!("{} is connected again", name_of(replica)),
             Step::Restart(replica) => format!("{} is restarted", name_of(replica)),
             Step::Resign(replica) => format!("{} is told to resign", name_of(replica)),
-            Step::DropFields => "an older standby drops the fields".into(),
             Step::FailOver(lost) => format!("a failover loses {lost} writes"),
         })
     }

@@ -118,11 +118,6 @@ impl Store {
             Self::Etcd(store) => store.claim_of_stranger(lease, now).into(),
         }
     }
-
-    /// The write of a standby of an older version, which does not know the fields of the deputy.
-    pub fn write_without_fields(&self) -> Option<Call> {
-        if let Self::Record(store) = self { store.write_without_fields() } else { None }
-    }
 }
 
 impl Hashed<Store> {

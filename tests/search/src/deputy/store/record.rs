@@ -81,14 +81,6 @@ impl Record {
         Some(Call::Record(RecordCall::Write(Box::new(write))))
     }
 
-    pub(super) fn write_without_fields(&self) -> Option<Call> {
-        let has_fields = |record: &&SharedRecord| record.term().is_some_and(|term| term.peer.is_some());
-        let mut write = RecordWrite::over(self.record().filter(has_fields).filter(|_| !self.is_old())?, self.server());
-        let term = write.note.term.as_mut()?;
-        (term.peer, term.deputy) = (None, None);
-        Some(Call::Record(RecordCall::Write(Box::new(write))))
-    }
-
     /// Also returns whether the record has changed.
     pub(super) fn land(&mut self, call: &Call, now: ClockReading) -> (Reply, bool, Option<Deed>) {
         let Call::Record(call) = call else { unreachable!("{call:?} is for etcd") };

@@ -180,7 +180,6 @@ impl<S: Store> World<S> {
 
     fn count_requests(&mut self, leader: usize, span: Duration) -> InvariantResult {
         self.deputies().members.iter_mut().for_each(|member| member.sent = Requests::default());
-        self.deputies().dropped_ports = 0;
         let was_waiting: Vec<bool> = self.nodes.iter().map(Node::waits_for_name).collect();
         self.tally.excuse_if(was_waiting.contains(&true), Excuse::SharedIdentity);
         self.check_no_gap(leader, span, "nothing");
@@ -209,7 +208,6 @@ impl<S: Store> World<S> {
         // In PostgreSQL a holder leads for the shortest lease that the row has named lately.
         let is_shortened = self.store.shared_record().is_some_and(|record| record.note.lease_change.is_some());
         let renewals = if is_shortened { times(SHORTEST_LEASE / 10) } else { renewals(self.nodes[leader].timings) };
-        let renewals = renewals + self.deputies().dropped_ports;
         // A standby may enter the list, after a conflict too. It does so once more if it has no connection to the leader.
         let entry = if span == BLOCKED_REST { 4 } else { 2 };
         // In PostgreSQL all read each change. One with shorter timings than the leader also reads because it misses one.
@@ -310,15 +308,6 @@ impl<S: Store> World<S> {
         self.take_step(leader, step);
         let back_at = self.now + nanos(most);
         self.run_until(back_at);
-        // An older version has dropped the deputy from the last renewal, before the deputy saw that.
-        if let Some(record) = self.store.shared_record()
-            && record
-                .term()
-                .is_some_and(|term| term.peer.is_none() && term.holder.identity() == self.nodes[leader].identity)
-            && record.spec.renewed != self.member(deputy).seen_with_deputy
-        {
-            return self.tally.excuse(Excuse::HiddenDeputy);
-        }
         self.record_result(rules::a_silent_leader_is_replaced_in_time(leader, self.leader(), most));
         self.tally.count_check(Check::SilentLeader);
         self.leave_alone(leader);

@@ -15,11 +15,10 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{Call, EtcdEffect};
 use bellwether_core::election::{
-    Effect, Event, HeartbeatKey, NamedDeputy, Notice, Peer, PublicState, RecordAnswer, RecordCall, RecordEffect,
-    RecordErrorKind, RecordEvent, Settings,
+    Effect, Event, HeartbeatKey, NamedDeputy, Notice, Peer, PublicState, RecordCall, RecordEffect, RecordErrorKind,
+    RecordEvent, Settings,
 };
 use bellwether_core::ids::MachineId;
-use bellwether_core::time::WallTime;
 use bellwether_core::timings::{
     ANSWER_VALIDITY_DEFAULT, FAILOVER_TIME_DEFAULT, FAILOVER_TIME_MIN, StopTime, Timings, TimingsRequest,
 };
@@ -80,8 +79,6 @@ pub(super) struct Deputies {
     slow_until: u64,
     /// When a leader last began to ask for longer promises.
     slowed_at: Option<u64>,
-    /// How many writes of older versions have dropped the leader's port from the record. The leader states it again.
-    dropped_ports: u64,
     /// The faults are over, and so are their late results.
     is_calm: bool,
 }
@@ -91,8 +88,6 @@ pub(super) struct Deputies {
 struct Member {
     machine: MachineId,
     failover_time: Option<Duration>,
-    /// Without a failover time: it is of a version that knows no deputy.
-    is_older: bool,
     /// That of its process.
     key: Option<HeartbeatKey>,
     /// How often it has stopped leading.
@@ -100,8 +95,6 @@ struct Member {
     sent: Requests,
     /// The current second, and how many requests and messages it has sent in it.
     pace: (u64, u64),
-    /// The last renewal that it has seen in a record with a deputy.
-    seen_with_deputy: Option<WallTime>,
     /// When its last cool-down is surely over, in true time.
     cools_until: u64,
 }
@@ -179,20 +172,6 @@ impl Deputies {
         {
             self.members[node].sent.writes = self.members[node].sent.writes.saturating_sub(1);
         }
-        let Some(Event::Record(
-            RecordEvent::Changed { record, .. }
-            | RecordEvent::Fetched { record, .. }
-            | RecordEvent::Answered {
-                result: Ok(RecordAnswer::Written(record) | RecordAnswer::Read { record: Some(record), .. }),
-                ..
-            },
-        )) = event
-        else {
-            return;
-        };
-        if record.term().is_some_and(|term| term.deputy.is_some()) {
-            self.members[node].seen_with_deputy = record.spec.renewed;
-        }
     }
 
     pub(super) fn add_to(&mut self, node: usize, settings: Settings) -> Settings {
@@ -224,23 +203,20 @@ impl<S: Store> World<S> {
             awaited: None,
             slow_until: 0,
             slowed_at: None,
-            dropped_ports: 0,
             is_calm: false,
             random,
         };
         for _ in &self.nodes {
-            let (machine, is_older) = (MachineId(deputies.random.number(0, machines)), deputies.random.coin());
+            let machine = MachineId(deputies.random.number(0, machines));
             let (failover_time, sent) = (deputies.draw_failover_time(), Requests::default());
             deputies.members.push(Member {
                 machine,
                 failover_time,
-                is_older,
                 key: None,
                 gaps: 0,
                 cools_until: 0,
                 sent,
                 pace: (0, 0),
-                seen_with_deputy: None,
             });
         }
         let each: Vec<_> = deputies.members.iter().map(|it| (it.failover_time, it.machine.0 % 1000)).collect();
@@ -295,8 +271,8 @@ impl<S: Store> World<S> {
         }
     }
 
-    /// An effect is about to be carried out. A standby of an older version drops the fields that it does not know.
-    pub(super) fn note_effect_for_deputies(&mut self, node: usize, effect: &mut Effect) {
+    /// An effect is about to be carried out.
+    pub(super) fn note_effect_for_deputies(&mut self, node: usize, effect: &Effect) {
         self.check_pace(node, effect);
         let Some(deputies) = &mut self.deputies else { return };
         let (member, me) = (&mut deputies.members[node], &self.nodes[node].identity);
@@ -315,13 +291,9 @@ impl<S: Store> World<S> {
                 }
             },
             Effect::Record(RecordEffect::Request(request)) => {
-                let RecordCall::Write(write) = &mut request.call else { return member.sent.reads += 1 };
+                let RecordCall::Write(write) = &request.call else { return member.sent.reads += 1 };
                 member.sent.writes += 1;
-                let Some(term) = &mut write.note.term else { return };
-                if member.is_older && member.failover_time.is_none() {
-                    deputies.dropped_ports += u64::from(term.peer.is_some());
-                    (term.peer, term.deputy) = (None, None);
-                }
+                let Some(term) = &write.note.term else { return };
                 let is_own = term.holder.identity() == *me;
                 releases = !is_own && write.spec.holder.is_none();
                 named = term.deputy.as_ref().filter(|_| is_own);

@@ -10,9 +10,8 @@ use std::time::Duration;
 
 use bellwether_core::election::etcd::{Call, EtcdEffect};
 use bellwether_core::election::{
-    Effect, Event, HandoverRefusal, LockCheck, LockKind, NotedStandby, Notice, PublicState, Readiness, Reason,
-    RecordCall, RecordEffect, RecordWrite, SUCCESSOR_CHECK_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT_MAX, Settings,
-    SharedRecord,
+    Effect, Event, HandoverRefusal, LockCheck, LockKind, Notice, PublicState, Reason, RecordCall, RecordEffect,
+    RecordWrite, SUCCESSOR_CHECK_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT_MAX, Settings, SharedRecord,
 };
 use bellwether_core::ids::{Address, Identity, PodRevision, Priority, Protocol};
 use bellwether_core::time::Instant;
@@ -51,10 +50,6 @@ pub(super) struct Succession {
     longest_wait: Duration,
     /// On a record: from when on new processes have the next pod revision. `None`: they know no revision.
     update_at: Option<u64>,
-    /// On a record: until when some writes of standbys are those of an older version.
-    older_writes_until: u64,
-    /// An older version writes only to enter the list or to leave it, so not again before this time.
-    next_older_write: u64,
     /// The candidates run in pods, and know their state.
     has_pods: bool,
     /// The applications name owners, and use long polls.
@@ -130,8 +125,8 @@ impl Succession {
         }
     }
 
-    /// Counts a write. A standby of an older version drops the fields of a record that it does not know.
-    pub(super) fn on_effect(&mut self, node: usize, now: u64, identity: &Identity, effect: &mut Effect) {
+    /// Counts a write.
+    pub(super) fn on_effect(&mut self, node: usize, effect: &Effect) {
         match effect {
             Effect::Etcd(EtcdEffect::Request(request)) => {
                 self.members[node].writes += u64::from(!matches!(
@@ -146,20 +141,7 @@ impl Succession {
                 self.members[node].has_moved |= matches!(request.call, Call::Move { .. });
             }
             Effect::Record(RecordEffect::Request(request)) => {
-                let RecordCall::Write(write) = &mut request.call else { return };
-                self.members[node].writes += 1;
-                let is_standby = write.spec.holder.as_ref().is_some_and(|holder| holder.identity() != *identity);
-                if is_standby && (self.next_older_write..self.older_writes_until).contains(&now) && self.random.coin() {
-                    self.next_older_write = now + nanos(Duration::from_secs(2));
-                    write.note.successor = None;
-                    if let Some(term) = &mut write.note.term {
-                        (term.priority, term.readiness, term.address) = (None, Readiness::Unknown, None);
-                        term.knows_workers = false;
-                    }
-                    for standby in &mut write.note.standbys {
-                        *standby = NotedStandby::new(standby.identity.clone(), standby.pod_revision.take());
-                    }
-                }
+                self.members[node].writes += u64::from(matches!(request.call, RecordCall::Write(_)));
             }
             _ => {}
         }
@@ -218,8 +200,6 @@ impl<S: Store> World<S> {
             prefer_after,
             longest_wait: wait,
             update_at: random.coin().then(|| random.number(0, end)),
-            older_writes_until: if random.once_in(3) { end } else { 0 },
-            next_older_write: 0,
             requests: 0,
             members,
             random,
@@ -400,7 +380,6 @@ impl<S: Store> World<S> {
         self.run_for(REST, |_| false);
         let (leader, Succession { lock, members, .. }) = (self.leader(), self.succession());
         let (lock, members) = (*lock, members.clone());
-        let all_writes: u64 = members.iter().map(|member| member.writes).sum();
         for (node, member) in members.iter().enumerate() {
             let it = &self.nodes[node];
             // One of two processes with the same name keeps trying to register, and names no leader.
@@ -415,23 +394,18 @@ impl<S: Store> World<S> {
             let wanted = address.filter(|_| member.address.is_some());
             // A standby that becomes the heir may move once: a grant, a transaction and a revoke.
             let writes = member.writes.saturating_sub(if member.has_moved { 3 } else { 0 });
-            // A standby of an older version drops the deputy when it enters the list, and the leader states it again.
-            let restated =
-                if interval.is_some() && it.timings.promise().is_some() { all_writes - member.writes } else { 0 };
-            let verdict =
-                rules::only_renewals_are_written_at_rest(node, writes.saturating_sub(restated), REST, interval)
-                    .and(rules::the_address_becomes_known(node, &process.published, wanted));
+            let verdict = rules::only_renewals_are_written_at_rest(node, writes, REST, interval)
+                .and(rules::the_address_becomes_known(node, &process.published, wanted));
             self.record_result(verdict);
         }
     }
 
     /// A standby dies, and is named while the store still lists it. With pods the run has ended with another fault.
-    /// In a queue and for an older version, the entry must do.
+    /// In a queue, the entry must do.
     fn name_a_dead_candidate(&mut self) {
-        let Succession { has_pods, lock, older_writes_until, .. } = *self.succession();
+        let has_pods = self.succession().has_pods;
         let Some(leader) = self.leader().filter(|_| self.broken.is_none() && !has_pods) else { return };
-        let has_older = !lock.is_in_etcd() && older_writes_until > 0;
-        if self.excuses_queue() || self.tally.excuse_if(has_older, Excuse::OlderSuccessor) {
+        if self.excuses_queue() {
             return;
         }
         let is_unique = |node: &Node| self.nodes.iter().filter(|other| other.identity == node.identity).count() == 1;
