@@ -5,7 +5,7 @@ use strum::{EnumString, IntoStaticStr};
 /// How many failing shards a note names. All members read all notes, so these must stay small.
 pub const FAILING_NAMED_MAX: usize = 16;
 
-/// Older programs do not write this. They know no notes, and plan without hashes.
+/// The process behind a membership or a note.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Mark {
     /// The random number of the process. Unlike the session, it stays when etcd gets a new leader.
@@ -15,7 +15,7 @@ pub struct Mark {
 }
 
 /// What a process tells the others about one of its members. A claim cannot change, so this is a second record in the
-/// members' slots. The newest one counts. Older programs take it for a member, so there is none while they have members.
+/// members' slots. The newest one counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Note {
     /// The slot of the membership. `None`: the process waits after crashes, and only passes on their count.

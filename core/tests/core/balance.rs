@@ -17,10 +17,10 @@ fn moves(owners: &[Option<usize>], targets: &[usize]) -> usize {
     owners.iter().zip(targets).filter(|(owner, target)| **owner != Some(**target)).count()
 }
 
-/// Members with hashes, or those of the old plan. They are in the order of their places.
-fn weights(members: usize, seed: Option<u64>) -> Vec<Weights> {
+/// Members in the order of their places.
+fn weights(members: usize, seed: u64) -> Vec<Weights> {
     let group = GroupName::parse("g").expect("it is short");
-    let weights = |index| seed.map_or(Weights::ByIndex, |seed| Weights::of_member(&group, seed, index));
+    let weights = |index| Weights::of_member(&group, seed, index);
     let mut all: Vec<_> = (0..).map(weights).take(members).collect();
     all.sort();
     all
@@ -33,15 +33,14 @@ fn a_group_without_members_has_no_owners() {
 
 /// Versions that share a group must agree.
 #[test]
-fn both_plans_stay_as_they_were_released() {
+fn the_plan_stays_as_it_was_released() {
     let owners = [Some(1), Some(1), None, Some(1), Some(1), Some(1), None, Some(0)];
-    assert_eq!(assign(&weights(3, None), &owners), [1, 1, 0, 1, 0, 2, 2, 0]);
-    assert_eq!(assign(&weights(3, Some(7)), &owners), [0, 1, 0, 2, 1, 1, 2, 0]);
+    assert_eq!(assign(&weights(3, 7), &owners), [0, 1, 0, 2, 1, 1, 2, 0]);
 }
 
 proptest! {
     #[test]
-    fn each_shard_gets_an_owner_and_the_counts_differ_by_one_at_most((members, owners) in any_group(), seed: Option<u64>) {
+    fn each_shard_gets_an_owner_and_the_counts_differ_by_one_at_most((members, owners) in any_group(), seed: u64) {
         let counts = counts(members, &assign(&weights(members, seed), &owners));
         prop_assert_eq!(counts.iter().sum::<usize>(), owners.len());
         prop_assert!(counts.iter().all(|count| count.abs_diff(counts[0]) <= 1), "{counts:?}");
@@ -50,7 +49,7 @@ proptest! {
     #[test]
     fn the_result_stays_the_same_while_members_carry_it_out(
         (members, mut owners) in any_group(),
-        seed: Option<u64>,
+        seed: u64,
         steps: Vec<Index>,
     ) {
         let members = weights(members, seed);
@@ -62,7 +61,7 @@ proptest! {
     }
 
     #[test]
-    fn only_the_share_of_a_member_that_leaves_or_joins_moves((members, owners) in any_group(), seed: Option<u64>, one: Index) {
+    fn only_the_share_of_a_member_that_leaves_or_joins_moves((members, owners) in any_group(), seed: u64, one: Index) {
         let (all, one) = (weights(members + 1, seed), one.index(members + 1));
         let (before, mut others) = (assign(&all, &owners), all.clone());
         others.remove(one);

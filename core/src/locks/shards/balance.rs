@@ -7,27 +7,20 @@ use std::cmp::Reverse;
 use crate::locks::ids::GroupName;
 
 /// How one member ranks the shards. It keeps those with the highest weights.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Weights {
-    /// The plan of older programs: each member keeps its lowest shards.
-    ByIndex,
-    /// Each member has an order of its own, so no shard is always the first to move.
-    Hashed(u64),
-}
+/// Each member has an order of its own, so no shard is always the first to move.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Weights(u64);
 
 impl Weights {
     /// Those of the membership in this slot.
     pub fn of_member(group: &GroupName, process: u64, index: u16) -> Self {
         let bytes = group.as_str().bytes().map(u64::from);
-        Self::Hashed(bytes.chain([process, index.into()]).fold(0, hash))
+        Self(bytes.chain([process, index.into()]).fold(0, hash))
     }
 
     /// The sort key of a shard: the one to keep comes first.
     pub(super) const fn order(self, shard: u16) -> Reverse<u64> {
-        Reverse(match self {
-            Self::ByIndex => !(shard as u64),
-            Self::Hashed(seed) => hash(seed, shard as u64),
-        })
+        Reverse(hash(self.0, shard as u64))
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) struct Live {
     pub(super) id: MemberId,
     pub(super) identity: Identity,
     pub(super) of: u16,
-    /// The process that wrote the record. Older programs do not name themselves.
+    /// The process that wrote the record. A membership that 0.3.0 has left behind names none, and gets no share.
     pub(super) process: Option<u64>,
     /// `None` for a note.
     pub(super) state: Option<MemberState>,

@@ -9,7 +9,6 @@ mod leftovers;
 mod line;
 mod members;
 mod new_raft_term;
-mod old_members;
 mod raised_lease;
 mod requests;
 mod sessions;

@@ -21,11 +21,6 @@ impl Group {
         claim.version.written_on != turn.cx.session.server.server() || self.sessions.has_ended(claim.content.by.session)
     }
 
-    /// Whether an older program has a member. All must then plan as it does, or two could each leave a shard to the other.
-    pub(super) fn has_old_member(&self) -> bool {
-        self.live.iter().any(|live| live.process.is_none())
-    }
-
     /// Deletes the records that are dead, and lists the others. Returns whether that list has changed.
     pub(super) fn find_live(&mut self, turn: &mut Turn<'_>, me: SessionId) -> bool {
         let (own, records) = (self.own_slots(), &self.records);
@@ -70,10 +65,6 @@ impl Group {
     /// A member with another `of` is about to be refused.
     pub(super) fn find_places(&self) -> Places {
         let live = self.live.iter().filter(|live| live.of == self.of);
-        if self.has_old_member() {
-            let sharing = live.filter(|live| !self.doubts.has_stalled(live.id));
-            return Places::new(sharing.map(|live| (live.id, Weights::ByIndex)).collect());
-        }
         let with = |(state, may_stall): (MemberState, bool)| -> Vec<_> {
             let sharing = live.clone().filter(|live| live.state == Some(state) && !self.sessions.is_overdue(live.id.0));
             let sharing = sharing

@@ -108,7 +108,7 @@ impl Group {
     }
 
     fn wanted_notes(&self, turn: &Turn<'_>) -> BTreeMap<Option<u16>, Note> {
-        if self.has_old_member() || Sabotage::NoNotes.is_on() {
+        if Sabotage::NoNotes.is_on() {
             return BTreeMap::new();
         }
         let waits = self.restarts.waits_after_crashes(turn.now.boot).is_some()

@@ -38,11 +38,11 @@ impl Group {
     /// Whether the members here must leave their shards to healthy ones. If this process has notes, they decide. So of two
     /// that get unhealthy together, the later one reads the note of the earlier one, and stays.
     fn find_yielding(&mut self, turn: &mut Turn<'_>) {
-        let (me, is_old_plan) = (turn.cx.session.id(), self.has_old_member());
+        let me = turn.cx.session.id();
         let others_work = self.places.members.iter().any(|(session, _)| Some(*session) != me);
         let (now, mut begins) = (turn.now.boot, false);
         for member in self.members.values_mut() {
-            let has_no_place = is_old_plan || member.place(me, &self.places).is_none();
+            let has_no_place = member.place(me, &self.places).is_none();
             let is_admitted = matches!(member.admission, Admission::Admitted(_));
             let must_yield = !turn.cx.is_healthy && is_admitted && others_work && has_no_place;
             member.yielding = match member.yielding {

@@ -59,7 +59,7 @@ impl Member {
         self.admission = admission;
     }
 
-    /// A member that gets no share gives up its membership, which older programs see too. It does so only with its last
+    /// A member that gets no share gives up its membership. It does so only with its last
     /// shard, because the membership keeps another `of` out. Returns whether it has.
     pub fn withdraw(&mut self, turn: &mut Turn<'_>) -> bool {
         let has_stopped = self.has_stopped(turn.now.boot) || Sabotage::EarlyMembershipRelease.is_on();

@@ -197,7 +197,7 @@ impl Member {
     }
 
     pub fn stop_all(&mut self, turn: &mut Turn<'_>) {
-        self.set_quota(turn, 0, Weights::ByIndex);
+        self.set_quota(turn, 0, Weights::default());
     }
 
     /// It never gets a shard again.
