@@ -107,7 +107,7 @@ paths:
           description: >-
             With `owner`, reports that a part of the leader's work hangs or keeps failing. The request counts in
             `bellwether_worker_failures_total`, and leadership stays where it is. Send it once a minute while the fault lasts, and
-            `BellwetherNoWorker` fires. Sidecars of 0.5.0 and older respond with 400.
+            `BellwetherNoWorker` fires.
           schema:
             type: boolean
       responses:
@@ -254,7 +254,7 @@ paths:
           in: query
           description: >-
             Send the request again with this parameter when the process exits after its work has `returned`. The leader then switches
-            over to a standby on which an owner waits. Sidecars of 0.5.0 and older respond with 400.
+            over to a standby on which an owner waits.
           schema:
             const: true
       responses:
@@ -1180,7 +1180,7 @@ paths:
           in: query
           description: >-
             The id of your process, so that an operator can find the lock's holder. Send it together with `program`. A renewal ignores
-            both parameters. A sidecar before 0.4.0 refuses them with 400, in which case you should repeat the request without them.
+            both parameters.
           schema:
             type: integer
             minimum: 1
@@ -1641,7 +1641,7 @@ paths:
           in: query
           description: >-
             With `rollout`, a new pod is not ready while its sidecar could not lead and an older pod leads. The request waits up to
-            3 seconds for the decision. Once the probe has passed, it always passes. Sidecars before 0.5.0 ignore this parameter.
+            3 seconds for the decision. Once the probe has passed, it always passes.
           schema:
             type: string
             enum: [rollout]
@@ -1733,7 +1733,7 @@ components:
         The longest time for which you will rely on the response, such as `100ms`. The response is valid for the shortest of this value,
         `--answer-validity`, and the time for which this replica may still lead. A leader that steps down waits until its responses have
         expired, so a lower value makes a switchover faster. Use `0s` if you only display the role. If the parameter is repeated, the
-        lowest value counts. Older sidecars ignore the parameter, so always obey the response's `valid_for_ms`.
+        lowest value counts. Always obey the response's `valid_for_ms`.
       schema:
         type: string
         pattern: '^([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?$'
@@ -1835,7 +1835,7 @@ components:
       properties:
         owner:
           type: string
-          description: The `owner` of the request. A sidecar before 0.3.0 ignores that parameter, and leaves this field out.
+          description: The `owner` of the request.
         waited_ms:
           type: integer
           minimum: 0
@@ -2558,9 +2558,7 @@ components:
               shards: *shards
               state:
                 enum: [working, leaving, unhealthy]
-                description: >-
-                  The member's state. While any member uses a sidecar of version 0.3.0, the state is always `working`, and no shard is
-                  shown as failing.
+                description: The member's state.
               failing:
                 type: array
                 description: The member's shards whose work fails or cannot start. Only the 16 lowest indexes are listed.

@@ -298,7 +298,6 @@ impl fmt::Display for HumanDuration {
         if rest_ms == 0 {
             return f.write_str("0s");
         }
-        // The largest unit is hours: older releases read this text, and they do not know days.
         for (unit, unit_ms) in [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)] {
             let count = rest_ms / unit_ms;
             if count > 0 {

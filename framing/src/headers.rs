@@ -10,8 +10,7 @@ use strum::{EnumString, IntoStaticStr};
 pub const HEAD_BYTES_MAX: u32 = 32 * 1024;
 /// The largest head of a request from a standby, which has added its own headers.
 pub const RELAYED_HEAD_BYTES_MAX: u32 = HEAD_BYTES_MAX + 2048;
-/// The most headers in an HTTP/1 request. Older leaders read 100, and a standby adds up to four to a request of
-/// HTTP/1.1.
+/// The most headers in an HTTP/1 request. A standby adds its own, and a leader of 0.6.0 reads 104.
 pub const HEADERS_MAX: usize = 96;
 /// The most headers in an HTTP/2 head or its trailers. A browser sends each of up to 180 cookies by itself. h2 needs so
 /// much memory for each header that more would not fit.
@@ -35,7 +34,7 @@ pub(crate) const FORWARDED_FOR: &str = "x-forwarded-for";
 /// The path of [`Step::Ask`]. It shows the owner of another server who has sent that request.
 pub(crate) const ASK_PATH: &str = "/.well-known/bellwether";
 
-/// The values of `Bellwether-Step`. A request may have two, of which older sidecars read the first.
+/// The values of `Bellwether-Step`. A request may have two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Step {
@@ -46,7 +45,7 @@ pub enum Step {
     /// That next request.
     Accepted,
     /// An answer: the request has met a connection that the application was closing, and may be repeated. Only a
-    /// request with this step gets it, because older sidecars take it for a refusal and repeat without a limit.
+    /// request with this step gets it, because only its sender is known to limit the repeats.
     Again,
     /// An answer: the application has reset the stream with `REFUSED_STREAM`, which the client must get. That code
     /// itself could also be from a proxy between the sidecars.

@@ -103,7 +103,7 @@ impl StatusBody {
 #[derive(Debug, Deserialize, Serialize)]
 pub struct StoredStatusBody {
     pub wait: Option<LockWait>,
-    /// Left out without a wait, and by older versions.
+    /// Left out without a wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock_flags: Option<String>,
     pub candidates: Vec<CandidateBody>,
@@ -205,7 +205,7 @@ impl CandidateBody {
     }
 }
 
-/// A term that the sidecar has seen. Older sidecars do not say how a term ended.
+/// A term that the sidecar has seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct TermBody {

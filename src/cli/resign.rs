@@ -89,11 +89,6 @@ fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration, t
             print_error(&format!("{}\n", why.unwrap_or_else(|| format!("{identity} does not lead"))));
             Exit::No
         }
-        // The parameters were checked here, so the sidecar does not know one of them.
-        StatusCode::BAD_REQUEST if to.is_some() => {
-            print_error(&format!("the sidecar at {address} is too old for --to; update it, or resign without --to\n"));
-            Exit::NoAnswer
-        }
         status => {
             let why = why.map_or_default(|why| format!(": {why}"));
             print_error(&format!("{address} refused with {status}{why}\n"));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hyper::{Method, StatusCode};
+use hyper::Method;
 
 use super::ask::{AskError, HttpAnswer, ask};
 use super::output::print_error;
@@ -60,11 +60,6 @@ pub(super) async fn request(
     timeout: Duration,
 ) -> Result<HttpAnswer, AskFault> {
     ask(address, method, path, timeout).await.map_err(|error| AskFault::NotKnown(explain(wanted, &error)))
-}
-
-/// Whether the sidecar is too old for a parameter of the request.
-pub(super) fn is_of_an_old_sidecar(answer: &HttpAnswer) -> bool {
-    answer.status == StatusCode::BAD_REQUEST && answer.body.contains("is not a parameter")
 }
 
 /// The sidecar's error message, or its status code if there is no message.

@@ -34,7 +34,7 @@ pub(super) enum Message {
     Standby(StandbyMessage),
     /// The leader has read an offer. It promises nothing, so the core does not see it.
     Receipt {
-        /// The process is a standby by now, and its work has ended. An older version does not say.
+        /// The process is a standby by now, and its work has ended.
         is_idle: bool,
     },
 }

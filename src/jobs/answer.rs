@@ -18,8 +18,6 @@ use crate::timestamps::{millis, parse_time, seconds};
 
 /// What an application must do if the store does not answer. This text follows the reason.
 pub(crate) const ASK_AGAIN: &str = "; do not start, and ask again with the same id";
-/// How the reason for a skipped run begins. With a sidecar of version 0.2.0, nothing else shows this case.
-pub(crate) const STILL_RUNNING: &str = "the last run is still running";
 /// How the warning for a late start begins. It is the last part of `warning`.
 const LATE: &str = "this start is skipped, and came long after the first one";
 /// A start is late if it comes a twentieth of the interval after the first one, within these limits. Less than a minute
@@ -211,7 +209,7 @@ impl StartAnswer {
                 self.who_has(&its_run)
             ),
             StartDecision::NotYours(RefusalReason::StillRunning) => {
-                format!("{STILL_RUNNING}: {by} began it at {since}; this one is skipped")
+                format!("the last run is still running: {by} began it at {since}; this one is skipped")
             }
             StartDecision::NotYours(RefusalReason::MayRunUntil(until)) => format!(
                 "{by} no longer renews its run, but if it is only cut off, its command may run until {}; if you know \

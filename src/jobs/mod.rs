@@ -14,7 +14,7 @@ use std::time::Duration;
 use bellwether_core::response_time::ResponseTime;
 use tracing::warn;
 
-pub(crate) use self::answer::{ASK_AGAIN, STILL_RUNNING};
+pub(crate) use self::answer::ASK_AGAIN;
 pub use self::answer::{AnswerJson, RunJson};
 use self::answer::{report_text, warning_text};
 pub use self::clients::{ANSWER_TIMEOUT, CLAIM_IS_SENT, WaitingClients};

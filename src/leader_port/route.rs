@@ -61,7 +61,7 @@ pub(super) enum Obstacle {
     #[error("the leader stands down, and has not released the lock yet; lower its --drain-timeout and --stop-timeout")]
     Handover,
     #[error(
-        "the leader {} has no leader port; set --leader-port on all replicas, and update older sidecars",
+        "the leader {} has no leader port; set --leader-port on all replicas",
         printable(.0.as_str())
     )]
     NoAddress(Identity),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Capabilities, Claim, GroupName, MemberState, ShardList, Slot, StoppingShard};
+use super::{Capabilities, Claim, GroupName, ShardList, Slot, StoppingShard};
 use crate::timestamps::{millis, seconds};
 
 /// 200: the owner's shards. Both times are rounded down.
@@ -12,8 +12,7 @@ use crate::timestamps::{millis, seconds};
 pub struct ShardListJson {
     /// Sorted by index.
     pub shards: Vec<ShardJson>,
-    /// The shards that must move, and are still the owner's. Older sidecars lack it.
-    #[serde(default)]
+    /// The shards that must move, and are still the owner's.
     pub stopping: Vec<StoppingJson>,
     /// The epoch of all terms.
     pub epoch: u64,
@@ -78,19 +77,12 @@ pub struct MemberJson {
     pub since: String,
     /// Sorted by index.
     pub shards: Vec<ShardJson>,
-    /// `working`, `leaving` or `unhealthy`. Older sidecars lack it, and the next two.
-    #[serde(default = "working")]
+    /// `working`, `leaving` or `unhealthy`.
     pub state: String,
     /// The lowest of its shards whose work fails or cannot start.
-    #[serde(default)]
     pub failing: Vec<u16>,
     /// How many there are.
-    #[serde(default)]
     pub failing_count: u16,
-}
-
-fn working() -> String {
-    <&str>::from(MemberState::Working).into()
 }
 
 impl ShardListJson {

@@ -18,8 +18,8 @@ flags! {
         leader: Flag<String> = Takes::text("IDENTITY").for_one_call(),
         /// Assert that the leader and its work are dead, instead of being asked. Required without a terminal
         yes: Flag<bool> = Takes::nothing(),
-        /// The leader's --keepalive-interval, if it is longer than the default. Leaders with --lock queue, and of version
-        /// 0.4.0 or older, do not publish theirs [default: that of the sidecar beside this command]
+        /// The leader's --keepalive-interval, if it is longer than the default. Leaders with --lock queue do not publish
+        /// theirs [default: that of the sidecar beside this command]
         keepalive_interval: Flag<Duration> = Takes::duration(),
         /// How long to wait for each response of the store [default: 10s]
         timeout: Flag<Duration> = Takes::duration(),

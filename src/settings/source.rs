@@ -18,7 +18,7 @@ pub enum Source {
     Store,
 }
 
-/// Older releases of `status` call the store `etcd`, and all commands read the same variable.
+/// The test pod in the chart of 0.6.0 calls the store `etcd`, and that chart can be given this image.
 pub(super) fn takes_source() -> Takes<Source> {
     Takes::word("SOURCE", [("api", Source::Api), ("store", Source::Store), ("etcd", Source::Store)])
 }

@@ -75,7 +75,7 @@ impl StoreReader {
         let late = |_elapsed| StoreError::Unavailable(format!("no response within {}", HumanDuration(READ_TIMEOUT)));
         let Survey { mut elections, warnings, .. } = timeout(READ_TIMEOUT, self.survey()).await.map_err(late)??;
         let lock = elections.pop().map_or(Ok(LockState::Missing), |election| election.lock)?;
-        // A queue and an older leader state no interval. Replicas usually have the same flags.
+        // A queue states no interval. Replicas usually have the same flags.
         let own_interval = self.timings.slow_keepalive_interval();
         let holder = lock.holder().map(|it| LockHolder { stated_interval: it.stated_interval.or(own_interval), ..it });
         let (now, own) = (clock::now(), *self.own_wait.borrow());

@@ -47,7 +47,7 @@ fn probe_leader_can_require_an_identity() {
 fn probe_leader_can_ask_for_a_shorter_validity_and_reports_the_one_it_gets() {
     for (identity, query) in [(&[][..], "?valid_for=2000ms"), (&["--id", "web-0"], "?identity=web-0&valid_for=2000ms")]
     {
-        // A sidecar that does not know the parameter.
+        // The response has another validity than the request.
         let server = OneAnswerServer::http("200 OK", LEADING);
         let output = say(&[&["probe", "leader", "--valid-for", "2s", "--api", &server.address], identity].concat());
         assert!(output.out.ends_with("valid for 60000 ms\n"), "{output:?}");
@@ -211,8 +211,7 @@ fn status_as_json_has_the_same_shape_wherever_it_comes_from() {
 }
 
 #[test]
-fn status_reads_the_oldest_sidecar_and_ignores_what_a_newer_one_changes() {
-    // These are all the fields that commit 82a7c03 writes.
+fn status_ignores_what_a_newer_sidecar_changes() {
     let mut body = json!({
         "name": "web-0", "identity": "web-0", "election": "default/web", "leading": true, "state": "leading", "epoch": 0,
         "term": 7, "valid_for_ms": 0, "since": "a", "etcd": "connected", "version": "1", "part": "candidate",
@@ -225,8 +224,6 @@ fn status_reads_the_oldest_sidecar_and_ignores_what_a_newer_one_changes() {
         },
         "endpoints": [{"url": "http://a:2379", "health": "answering", "failed_operation": null, "failure": null, "version": null}],
     });
-    assert!(table_of(&body).contains("\nLeader    web-0, term 7, epoch 0\n"));
-
     let unused = ["/leading", "/valid_for_ms", "/version", "/jeopardy_episodes"];
     for field in unused.into_iter().chain(["/candidates/0/epoch", "/endpoints/0/version"]) {
         *body.pointer_mut(field).expect("the body has this field") = json!(["another type"]);

@@ -66,9 +66,8 @@ fn only_a_get_or_head_without_a_body_is_repeated_and_only_once_if_a_reused_conne
     })
 }
 
-/// It would take the offer of a repeat for a refusal, and send the request until its wait ends.
 #[test]
-fn an_older_standby_gets_502_if_a_reused_connection_ends() -> Result<()> {
+fn a_standby_that_offers_no_repeat_gets_502_if_a_reused_connection_ends() -> Result<()> {
     side_by_side(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (leader, _standby) = http_pair(&store, &[])?;

@@ -2,17 +2,14 @@
 
 use std::fs;
 use std::process::Command;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use anyhow::{Result, ensure};
-use axum::extract::State;
-use axum::http::{StatusCode, Uri};
 use jiff::{SignedDuration, Timestamp};
 use nix::sys::signal::Signal;
-use serde_json::json;
 use support::{Sidecar, wait_for};
 
-use crate::fixture::{IDS, OnceFixture, TTL, begin, expect, finish, once};
+use crate::fixture::{IDS, OnceFixture, TTL, begin, expect, once};
 
 const WORK: &str = "echo $BELLWETHER_SLOT $BELLWETHER_START >>$BOOK";
 /// Runs until the book is removed.
@@ -123,43 +120,6 @@ fn the_successor_of_a_killed_start_watches_the_run_and_every_retry_finds_it_lost
     expect(start(&["--retry-failed"], WORK), 75, "was lost")?;
     expect(start(&["--retry-failed"], WORK), 75, "it was lost after")?;
     expect(due(&fixture, 1, None)(&["--retry-failed"], WORK), 75, "--again")
-}
-
-/// Answers like a sidecar that knows every parameter but `retry_failed`.
-async fn released_sidecar(State(sidecar): State<Arc<Sidecar>>, uri: Uri) -> (StatusCode, String) {
-    if uri.to_string().contains("retry_failed") {
-        let refusal = json!({"error": "\"retry_failed\" is not a parameter of this call"});
-        return (StatusCode::BAD_REQUEST, refusal.to_string());
-    }
-    let answer = sidecar.request("POST", &uri.to_string(), &[]).expect("the sidecar answers");
-    (StatusCode::from_u16(answer.status).expect("the status is valid"), answer.text())
-}
-
-#[tokio::test]
-async fn with_a_sidecar_that_cannot_retry_a_failed_or_lost_run_is_no_success() -> Result<()> {
-    let fixture = OnceFixture::new()?;
-    let sidecar = Arc::new(fixture.sidecar("web-0", &[])?);
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-    let api = format!("http://{}", listener.local_addr()?);
-    let routes = axum::Router::new().fallback(released_sidecar).with_state(Arc::clone(&sidecar));
-    tokio::spawn(axum::serve(listener, routes).into_future());
-    tokio::task::spawn_blocking(move || {
-        let start = due(&fixture, 1, Some(&api));
-        let retry = |script, expected, warnings| {
-            let (code, _, said) = finish(start(&["--retry-failed"], script))?;
-            ensure!(
-                code == expected && said.matches("does not know --retry-failed").count() == warnings,
-                "{code}: {said}"
-            );
-            Ok(())
-        };
-        retry("exit 3", 3, 0)?;
-        retry("true", 75, 1)?;
-        retry("true", 75, 1)?;
-        kill_after_a_renewal(&fixture, &sidecar, start(&["--again"], LONG_WORK))?;
-        retry("true", 75, 0)
-    })
-    .await?
 }
 
 #[test]

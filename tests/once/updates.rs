@@ -1,10 +1,8 @@
-//! Jobs during an update: records and sidecars of version 0.2.0, and sidecars that are replaced.
+//! Jobs during an update: records of version 0.2.0, and sidecars that are replaced.
 
 use std::fs;
 
 use anyhow::{Result, ensure};
-use axum::extract::Query;
-use axum::http::StatusCode;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use support::sidecar::Lock;
@@ -31,38 +29,6 @@ async fn a_late_start_is_told_who_had_the_run_in_an_old_record() -> Result<()> {
     let line = |more: &[&str]| fixture.crontab("a", &[&["nightly"], more].concat(), "false");
     expect(line(&["--schedule", &schedule, "--timezone", "UTC"]), 0, "was not started: old took this run at")?;
     expect(line(&["--every", "12h"]), 0, "if this start was due, use --schedule")
-}
-
-/// Answers like a sidecar of version 0.2.0 whose job has failed.
-async fn old_sidecar(Query(query): Query<Vec<(String, String)>>) -> (StatusCode, String) {
-    if let Some((name, _)) =
-        query.iter().find(|(name, _)| !["every", "run", "slot", "ttl", "take_over"].contains(&name.as_str()))
-    {
-        return (
-            StatusCode::BAD_REQUEST,
-            json!({"error": format!("{name:?} is not a parameter of this call")}).to_string(),
-        );
-    }
-    assert!(query.contains(&("every".into(), "5h".into())), "{query:?}");
-    let at = "2026-12-20T08:00:00Z";
-    let body = json!({
-        "yours": false, "error": "it ended with exit code 3", "job": "nightly", "every_ms": 18_000_000, "run": IDS[0],
-        "by": "old", "slot": at, "taken_at": at, "starts": 1, "state": "ended", "ended_at": at, "exit_code": 3,
-    });
-    (StatusCode::CONFLICT, body.to_string())
-}
-
-#[tokio::test]
-async fn an_old_sidecar_gets_the_parameters_that_it_knows() -> Result<()> {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-    let api = format!("http://{}", listener.local_addr()?);
-    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(old_sidecar)).into_future());
-    tokio::task::spawn_blocking(move || {
-        let line = ["nightly", "--schedule", "0 8,13 * * *", "--timezone", "UTC", "--api", &api];
-        expect(once(&[&line[..], &["--", "true"]].concat()), 75, "it ended with exit code 3")?;
-        expect(once(&[&line[..], &["--again", "--", "true"]].concat()), 64, "does not know --again; update it")
-    })
-    .await?
 }
 
 #[test]

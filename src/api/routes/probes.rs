@@ -43,8 +43,7 @@ async fn livez(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refu
 }
 
 /// This must not depend on leading, or rollouts would deadlock. Without the gate it does not depend on the store either,
-/// because the application waits for it to start. The gate is a parameter because older sidecars ignore parameters, so
-/// that one probe works with every image.
+/// because the application waits for it to start.
 async fn readyz(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response<Body>, Refusal> {
     let unready = |why| Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why));
     let gate = query_pairs(&uri).find_map(|(name, value)| (name == "gate").then_some(value));

@@ -12,7 +12,7 @@ use hyper::{Method, StatusCode};
 use super::causes::Causes;
 use crate::cli::ask::HttpAnswer;
 use crate::cli::output::print_error;
-use crate::cli::sidecar_client::{AskFault, check_sidecar, is_of_an_old_sidecar, refusal, request};
+use crate::cli::sidecar_client::{AskFault, check_sidecar, refusal, request};
 use crate::cli::standalone::name_of;
 use crate::clock;
 use crate::ids::Epoch;
@@ -137,9 +137,7 @@ impl LockAsker {
     pub(super) fn failure_of_renewal(&self) -> String {
         match self.backend {
             Backend::Sidecar(..) => {
-                "the sidecar may be stopping; its log says why, unless it or this process was paused, or it has an older \
-                 version and a long --keepalive-interval"
-                    .into()
+                "the sidecar may be stopping; its log says why, unless it or this process was paused".into()
             }
             Backend::Store(..) => self.causes.borrow().of_renewal(),
         }
@@ -161,7 +159,13 @@ impl LockAsker {
                 check_sidecar(address, wanted).await?;
                 // The reply must not come before the end of `--wait`.
                 let millis = wait.as_nanos().div_ceil(1_000_000);
-                (Method::POST, format!("&of={of}&wait={millis}ms&valid_for={}ms", valid_for.as_millis()), wait)
+                let program: String = form_urlencoded::byte_serialize(self.process.program().as_bytes()).collect();
+                let process = format!("pid={}&program={program}", self.process.pid());
+                (
+                    Method::POST,
+                    format!("&of={of}&wait={millis}ms&valid_for={}ms&{process}", valid_for.as_millis()),
+                    wait,
+                )
             }
             RequestKind::Keep { token, valid_for } => {
                 (Method::POST, format!("&term={token}&valid_for={}ms", valid_for.as_millis()), Duration::ZERO)
@@ -173,14 +177,6 @@ impl LockAsker {
             form_urlencoded::byte_serialize(self.name.as_str().as_bytes()).collect::<String>().replace('+', "%20");
         let path = format!("/locks/{name}?owner={}{query}", self.owner.as_str());
         let timeout = wait + REPLY_TIMEOUT + SIDECAR_SLACK;
-        if matches!(kind, RequestKind::Take { .. }) {
-            let program: String = form_urlencoded::byte_serialize(self.process.program().as_bytes()).collect();
-            let named = format!("{path}&pid={}&program={program}", self.process.pid());
-            let answer = request(address, wanted, method.clone(), &named, timeout).await?;
-            if !is_of_an_old_sidecar(&answer) {
-                return Ok(answer);
-            }
-        }
         request(address, wanted, method, &path, timeout).await
     }
 
@@ -218,8 +214,6 @@ fn reply_of(address: &ApiAddress, answer: &HttpAnswer) -> CommandReply {
         _refused => Some(CommandReply::Refused(refusal(address, answer))),
     };
     reply.unwrap_or_else(|| {
-        CommandReply::Refused(format!(
-            "{address} has no named locks; name the local API (port 4040) of a sidecar of version 0.3.0 or later"
-        ))
+        CommandReply::Refused(format!("{address} has no named locks; name the local API (port 4040) of a sidecar"))
     })
 }

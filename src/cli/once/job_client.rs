@@ -1,18 +1,15 @@
 //! Asks whether a command may start: a running sidecar, or the store itself.
 
-use std::cell::Cell;
 use std::cmp::Ordering;
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
 
 use crate::cli::ask::{AskError, HttpAnswer, ask};
-use crate::cli::sidecar_client::{
-    AskFault, SIDECAR_TIMEOUT, check_sidecar, explain, is_of_an_old_sidecar, refusal, request,
-};
+use crate::cli::sidecar_client::{AskFault, SIDECAR_TIMEOUT, check_sidecar, explain, refusal, request};
 use crate::ids::Identity;
 use crate::input::HumanDuration;
-use crate::jobs::{ANSWER_TIMEOUT, ASK_AGAIN, AnswerJson, CLAIM_IS_SENT, JobError, Jobs, STILL_RUNNING};
+use crate::jobs::{ANSWER_TIMEOUT, ASK_AGAIN, AnswerJson, CLAIM_IS_SENT, JobError, Jobs};
 use crate::once::{Ending, JobName, KeepAlive, RunGrant, StartDecision, StartReply, StartRequest};
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, OnceConfig, Target};
@@ -26,14 +23,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct JobClient {
     job: JobName,
     backend: JobBackend,
-    missing_feature: Cell<Option<MissingFeature>>,
-}
-
-/// The most important parameter that an older sidecar has refused.
-#[derive(Clone, Copy)]
-pub(super) enum MissingFeature {
-    CommandHash,
-    RetryFailed,
 }
 
 enum JobBackend {
@@ -56,15 +45,11 @@ impl JobClient {
             Target::Sidecar(address, wanted) => JobBackend::Sidecar(address.clone(), wanted.clone()),
             Target::Store { store, identity } => JobBackend::Store(Box::new(Jobs::without_sidecar(&**store, identity))),
         };
-        Self { job: config.job.clone(), backend, missing_feature: Cell::new(None) }
+        Self { job: config.job.clone(), backend }
     }
 
     pub(super) const fn job(&self) -> &JobName {
         &self.job
-    }
-
-    pub(super) const fn missing_feature(&self) -> Option<MissingFeature> {
-        self.missing_feature.get()
     }
 
     /// Asks whether the command may start, or continue.
@@ -94,41 +79,18 @@ impl JobClient {
     }
 
     async fn ask_sidecar(&self, address: &ApiAddress, wanted: &WantedSidecar, question: &StartRequest) -> JobReply {
-        let path = path(&self.job, question);
-        let newer = format!("{path}&{}", newer_parameters(question));
-        let retries = is_retry(question);
-        let retrying = format!("{newer}{}", if retries { "&retry_failed=true" } else { "" });
-        let hash = question.command_hash.filter(|_| question.taken_by.is_none());
-        let newest = hash.map_or_else(|| retrying.clone(), |hash| format!("{retrying}&command_hash={hash}"));
-        let mut answer = post(address, &newest).await;
-        if hash.is_some() && answer.as_ref().is_ok_and(is_of_an_old_sidecar) {
-            self.missing_feature.set(Some(MissingFeature::CommandHash));
-            answer = post(address, &retrying).await;
-        }
-        if retries && answer.as_ref().is_ok_and(is_of_an_old_sidecar) {
-            self.missing_feature.set(Some(MissingFeature::RetryFailed));
-            answer = post(address, &newer).await;
-        }
-        let is_old = answer.as_ref().is_ok_and(is_of_an_old_sidecar);
-        if is_old && question.again {
-            return refused(format!("the sidecar at {address} does not know --again; update it"));
-        }
-        if is_old {
-            answer = post(address, &path).await;
-        }
-        let answer = match answer {
+        let answer = match post(address, &path(&self.job, question)).await {
             Ok(answer) => answer,
             Err(error) => return unknown(explain(wanted, &error)),
         };
         match (answer.status, serde_json::from_str::<AnswerJson>(&answer.body)) {
-            (StatusCode::CONFLICT, Ok(body)) if is_old => reply(question, true, with_own_report(body)),
             (StatusCode::OK | StatusCode::CONFLICT, Ok(body)) => reply(question, true, body),
             (StatusCode::SERVICE_UNAVAILABLE, Ok(body)) => reply(question, false, body),
             (StatusCode::SERVICE_UNAVAILABLE, Err(_)) => {
                 unknown(reason(&self.job, &refusal(address, &answer)).to_owned())
             }
             (StatusCode::NOT_FOUND, _) => {
-                refused(format!("{address} does not support jobs; is it a sidecar of this version?"))
+                refused(format!("{address} does not support jobs; name the local API (port 4040) of a sidecar"))
             }
             (_other, _) => refused(refusal(address, &answer)),
         }
@@ -143,13 +105,9 @@ impl JobClient {
                     Ending::Exited(code) => format!("&exit_code={code}"),
                     Ending::Stopped => String::new(),
                 };
-                let path = format!("/once/{}/end?run={run}{exit_code}", self.job);
                 let by = query([("by", taken_by.map(|by| by.as_str().to_owned()))]);
-                let mut answer = post(address, &format!("{path}&{by}")).await;
-                if answer.as_ref().is_ok_and(is_of_an_old_sidecar) {
-                    answer = post(address, &path).await;
-                }
-                let answer = answer.map_err(|error| explain(wanted, &error))?;
+                let path = format!("/once/{}/end?run={run}{exit_code}&{by}", self.job);
+                let answer = post(address, &path).await.map_err(|error| explain(wanted, &error))?;
                 if answer.status == StatusCode::SERVICE_UNAVAILABLE {
                     return Err(reason(&self.job, &refusal(address, &answer)).to_owned());
                 }
@@ -189,35 +147,26 @@ async fn post(address: &ApiAddress, path: &str) -> Result<HttpAnswer, AskError> 
     ask(address, Method::POST, path, SIDECAR_TIMEOUT).await
 }
 
-/// The request as every sidecar with jobs understands it.
 fn path(job: &JobName, question: &StartRequest) -> String {
     let StartRequest { run, every, slot, keep_alive, .. } = question;
     let slot = slot.map_or_default(|slot| format!("&slot={}", timestamp(slot)));
     let keep_alive =
         keep_alive.map_or_default(|it| format!("&ttl={}&take_over={}", HumanDuration(it.ttl()), it.take_over));
-    format!("/once/{job}?run={run}&every={}{slot}{keep_alive}", HumanDuration(every.interval()))
-}
-
-/// The parameters that a sidecar of version 0.2.0 refuses.
-fn newer_parameters(question: &StartRequest) -> String {
-    query([
+    let others = query([
         ("previous_slot", question.neighbours.map(|it| timestamp(it.previous).to_string())),
         ("next_slot", question.neighbours.map(|it| timestamp(it.next).to_string())),
         ("again", Some(question.again.to_string())),
         ("program", question.program.as_deref().map(str::to_owned)),
         ("by", question.taken_by.as_ref().map(|by| by.as_str().to_owned())),
-    ])
+        ("retry_failed", is_retry(question).then(|| "true".to_owned())),
+        ("command_hash", question.command_hash.filter(|_| question.taken_by.is_none()).map(|hash| hash.to_string())),
+    ]);
+    format!("/once/{job}?run={run}&every={}{slot}{keep_alive}&{others}", HumanDuration(every.interval()))
 }
 
 fn query<const N: usize>(parameters: [(&str, Option<String>); N]) -> String {
     let given = parameters.into_iter().filter_map(|(name, value)| Some((name, value?)));
     form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
-}
-
-/// A sidecar of version 0.2.0 makes no reports. So every start reports what it can see in a refusal.
-fn with_own_report(body: AnswerJson) -> AnswerJson {
-    let has_ended_badly = body.run.ended_at.is_some() && body.run.exit_code != Some(0);
-    AnswerJson { report: body.error.clone().filter(|why| has_ended_badly || why.starts_with(STILL_RUNNING)), ..body }
 }
 
 /// A renewal repeats nothing, and `again` repeats any run.
@@ -226,7 +175,7 @@ const fn is_retry(question: &StartRequest) -> bool {
 }
 
 fn reply(question: &StartRequest, is_known: bool, mut body: AnswerJson) -> JobReply {
-    // The exit code of a retry says how the run has ended. So it waits for that, with any sidecar.
+    // The exit code of a retry says how the run has ended. So it waits for that.
     if is_retry(question)
         && !body.yours
         && body.run.state == "running"
@@ -237,12 +186,10 @@ fn reply(question: &StartRequest, is_known: bool, mut body: AnswerJson) -> JobRe
     }
     let (run, again) = (&body.run, body.ask_again_in_ms.map(Duration::from_millis));
     let reply = if !is_known {
-        // A sidecar of version 0.2.0 does not name the TTL. Usually all machines have the same one.
-        let own_ttl = question.keep_alive.filter(|_| run.state == "running").map(KeepAlive::ttl);
         StartReply::Unknown {
             ask_again_in: again.unwrap_or(RETRY_INTERVAL),
             why: body.error.clone().unwrap_or_default(),
-            watched_ttl: run.ttl_ms.map(Duration::from_millis).or(own_ttl),
+            watched_ttl: run.ttl_ms.map(Duration::from_millis),
         }
     } else if body.yours {
         let Some(slot) = parse_time(&run.slot) else { return refused("the answer has no scheduled time".into()) };

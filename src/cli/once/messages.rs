@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::cmp::Ordering;
 use std::io::{self, IsTerminal as _};
 
-use super::job_client::MissingFeature;
 use crate::cli::exit::Exit;
 use crate::cli::output::print_error;
 use crate::cli::standalone::timed_out;
@@ -29,7 +28,6 @@ pub(super) struct Messages<'a> {
     /// The last report that was printed.
     report: Option<String>,
     has_started: bool,
-    has_warned_of_sidecar: bool,
     has_spoken: Cell<bool>,
 }
 
@@ -44,7 +42,6 @@ impl<'a> Messages<'a> {
             fault: None,
             report: None,
             has_started: false,
-            has_warned_of_sidecar: false,
             has_spoken: Cell::new(false),
         }
     }
@@ -52,22 +49,6 @@ impl<'a> Messages<'a> {
     pub(super) fn warn_of_settings(&self, warnings: &[String]) {
         for warning in warnings {
             self.say(&format!("warning: {warning}"));
-        }
-    }
-
-    /// An old sidecar is a lasting condition, so cron hears of it only if it has cost this start its retry.
-    pub(super) fn warn_of_old_sidecar(&mut self, missing: MissingFeature) {
-        let (effect, affects_this_start) = match missing {
-            MissingFeature::CommandHash => ("cannot warn if two commands share a job's name", false),
-            MissingFeature::RetryFailed => (
-                "does not know --retry-failed, so a failed run is not repeated",
-                self.answer.as_ref().is_some_and(|it| !it.yours && it.run.exit_code.is_some_and(|code| code != 0)),
-            ),
-        };
-        if (affects_this_start || io::stderr().is_terminal())
-            && !std::mem::replace(&mut self.has_warned_of_sidecar, true)
-        {
-            self.say(&format!("warning: the sidecar {effect}; update it"));
         }
     }
 

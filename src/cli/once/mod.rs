@@ -144,11 +144,7 @@ impl CommandAdapter<Runner> for JobAdapter<'_> {
             match request {
                 RunnerRequest::Start => {
                     let (reply, body) = self.client.ask(&start).await;
-                    let mut messages = self.messages.borrow_mut();
-                    messages.answered(&start, &reply, body);
-                    if let Some(missing) = self.client.missing_feature() {
-                        messages.warn_of_old_sidecar(missing);
-                    }
+                    self.messages.borrow_mut().answered(&start, &reply, body);
                     RunnerReply::Start(reply)
                 }
                 RunnerRequest::End(ending) => {

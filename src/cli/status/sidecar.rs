@@ -32,11 +32,9 @@ async fn ask_sidecar(address: &ApiAddress, timeout: Duration, store_timeout: Dur
     let locks = OptionFuture::from((uses_locks || !is_lease).then(|| locks::of_sidecar(address, "locks", timeout)));
     let stored = OptionFuture::from(has_store.then(|| ask_for_stored(address, timeout)));
     let (jobs, locks, stored) = tokio::join!(jobs::of_sidecar(address, timeout), locks, stored);
-    let is_store_read = matches!(stored, Some(Ok(Some(_))));
+    let is_store_read = matches!(stored, Some(Ok(_)));
     let mut report = match stored {
-        Some(Ok(Some(stored))) => report_with_stored(address, body, stored),
-        // An older sidecar cannot read its store on demand. It names a holder only until that holder's lease ends.
-        Some(Ok(None)) => report(address, body, LeaderEvidence::Renewing),
+        Some(Ok(stored)) => report_with_stored(address, body, stored),
         None => report(address, body, LeaderEvidence::Unchecked),
         Some(Err(why)) => {
             let mut report = report(address, body, LeaderEvidence::Unchecked);
@@ -120,13 +118,10 @@ fn leading_since(body: &StatusBody) -> Option<String> {
     told.filter(|told| !is_of_earlier_term(told)).or(since.as_ref().filter(|_| was_there)).cloned()
 }
 
-/// `None`: the sidecar is of a version without this route.
-async fn ask_for_stored(address: &ApiAddress, timeout: Duration) -> Result<Option<StoredStatusBody>, String> {
-    // With --compat, such a sidecar responds as for `/`, and a release must not wait for that response.
-    let answer =
-        ask(address, Method::GET, "/status/store?valid_for=0s", timeout).await.map_err(|error| error.to_string())?;
-    if [StatusCode::OK, StatusCode::NOT_FOUND].contains(&answer.status) {
-        return Ok(serde_json::from_str(&answer.body).ok());
+async fn ask_for_stored(address: &ApiAddress, timeout: Duration) -> Result<StoredStatusBody, String> {
+    let answer = ask(address, Method::GET, "/status/store", timeout).await.map_err(|error| error.to_string())?;
+    if answer.status == StatusCode::OK {
+        return serde_json::from_str(&answer.body).map_err(|error| format!("{address} sent an unknown body: {error}"));
     }
     Err(answer.field("error").unwrap_or_else(|| format!("{address} answered {}", answer.status)))
 }

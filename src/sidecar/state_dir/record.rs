@@ -124,8 +124,7 @@ impl SavedTerm {
             lock_key: origin.lock_key.clone(),
             identity: origin.identity.clone(),
             epoch: origin.epoch,
-            // Older versions ignore `for_release`. They release the lock of a process that has only just begun.
-            began_ns: if state.is_for_release { state.sent.max(*began) } else { *began }.nanos(),
+            began_ns: began.nanos(),
             answer_validity_ns: nanos(state.validity),
             held,
             lease_ttl_ns: nanos(state.ttl),

@@ -108,16 +108,13 @@ async fn the_state_of_a_move_names_both_leases_and_is_not_resumed() {
 }
 
 #[tokio::test]
-async fn a_state_for_a_release_is_not_resumed_even_by_a_version_that_ignores_its_mark() {
+async fn a_state_for_a_release_is_not_resumed() {
     let there = folder();
     let mut dir = open(there.path(), settings()).await;
     dir.process.began = clock::now().boot.before(TTL * 2);
     dir.save(SavedState { is_for_release: true, ..saved_state(clock::now().boot) });
     dir.finish().await;
     assert_eq!(verdict(&there, |_| {}).await, ResumeDecision::Release(ReleaseReason::Unconfirmed));
-    let unmarked = fs::read_to_string(state_file(&there)).expect("it exists").replace("for_release", "unknown");
-    fs::write(state_file(&there), unmarked).expect("it is writable");
-    assert_eq!(verdict(&there, |_| {}).await, ResumeDecision::Release(ReleaseReason::CrashLoop(TTL)));
 }
 
 #[tokio::test]

@@ -21,8 +21,7 @@ use crate::timestamps::{millis, timestamp, wall_time};
 
 /// The version of the record and of the announcement.
 const RECORD_VERSION: u32 = 1;
-/// The version of the announcement of a lock key that was moved to another lease. Bellwether 0.3 ignores it. It would
-/// take one of version 1 for the sign of a restored store.
+/// The version of the announcement of a lock key that was moved to another lease.
 const MOVED_ANNOUNCEMENT_VERSION: u32 = 2;
 
 /// The keys of one election, as seen by one candidate.

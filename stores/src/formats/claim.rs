@@ -59,7 +59,7 @@ struct ClaimJson {
     crashes: Option<u8>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     note: Option<NoteJson>,
-    /// Only a place in a line has it. Older programs find that in no slot of theirs, and so ignore it.
+    /// Only a place in a line has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     waiters: Option<u16>,
 }

@@ -37,7 +37,6 @@ struct RecordJson {
     state: StateJson,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     last_success: Option<Timestamp>,
-    // Version 0.2.0 drops the following fields when it writes. So safety must not depend on them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     previous_slot: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,6 @@
 //! The rows of named locks, and their notifications. Every later version must be able to read them.
 //!
-//! No election has a slash in its name, and no job has. So older programs take these rows for neither.
+//! No election has a slash in its name, and no job has. So these rows are taken for neither.
 
 use std::time::Duration;
 
