@@ -37,10 +37,10 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
     Mapping::To(match step {
         // The double has no store, address, flags or release. It keeps no times, and does not outlast its process.
         // It gives all shards of a group or none, and only a sidecar knows the time zones.
-        InEtcd | OldSidecar | OldPackage | LatestSidecar | LatestPackage | NoSidecar | OtherElection | Flag(..)
-        | UnixSocket(_) | ProxyVariables | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_)
-        | TWO_SHARDS | FOUR_SHARDS | HeedOnce(_) | NotLogged(..) | Advised(_) | OutlastsAnAnswer(_) | MemberIs(..)
-        | Failing(_) | IsShownAsHolder(_) | ExitHooks | EndAndStay(_) => return Mapping::Impossible,
+        InEtcd | LatestSidecar | LatestPackage | NoSidecar | OtherElection | Flag(..) | UnixSocket(_)
+        | ProxyVariables | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_) | TWO_SHARDS
+        | FOUR_SHARDS | HeedOnce(_) | NotLogged(..) | Advised(_) | OutlastsAnAnswer(_) | MemberIs(..) | Failing(_)
+        | IsShownAsHolder(_) | ExitHooks | EndAndStay(_) => return Mapping::Impossible,
         Options(text) if text.contains("timezone") => return Mapping::Impossible,
 
         // A sidecar that stops lets locks and jobs go on.
@@ -85,9 +85,7 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         Works(_) | WorksOn(..) => Refuse,
         End(_) | Fail(_) | Cancel(_) | Resign(_) | Terminate(_) | Kill(_) | FreezeSidecar(_) | CutOffStore(_)
         | Freeze(_) => Grant,
-        NewSidecar
-        | NewPackage
-        | Leads(_)
+        Leads(_)
         | SidecarExits(_)
         | Restart(_)
         | ThawSidecar(_)

@@ -50,14 +50,12 @@ impl Runner {
         }
     }
 
-    /// The JVM library has no named locks, shards or Unix sockets, and the oldest release lacks it.
-    /// Go runs nothing at an exit.
+    /// The JVM library has no named locks, shards or Unix sockets. Go runs nothing at an exit.
     pub fn plays(self, kind: Kind, steps: &[Step]) -> bool {
-        let is_missing = |step: &Step| matches!(step, Step::UnixSocket(true) | Step::OldPackage);
         if self == Self::Go {
             return !steps.contains(&Step::ExitHooks);
         }
-        self != Self::Java || matches!(kind, Kind::Leadership | Kind::Once) && !steps.iter().any(is_missing)
+        self != Self::Java || matches!(kind, Kind::Leadership | Kind::Once) && !steps.contains(&Step::UnixSocket(true))
     }
 
     /// The interpreter, or the build tool.

@@ -64,18 +64,10 @@ pub enum Step {
     // Settings for the sidecars and workers that start later.
     /// The store of the whole scenario is etcd, and not a file.
     InEtcd,
-    /// The sidecar is the oldest release.
-    OldSidecar,
-    /// The package is the oldest release. Rivals have today's.
-    OldPackage,
     /// The sidecar is the latest release.
     LatestSidecar,
-    /// The package is the latest release.
+    /// The package is the latest release. Rivals have today's.
     LatestPackage,
-    /// The row needs what the sidecar of the oldest release lacks.
-    NewSidecar,
-    /// The same for the package, or for its actor.
-    NewPackage,
     /// The row needs a language in which a library can notice the exit of its process.
     ExitHooks,
     /// The worker uses its package's double, and there is no sidecar.

@@ -2,7 +2,7 @@
 //! After each trial, [`crate::audit`] checks that no two holds of one right were valid at once.
 //!
 //! Each scenario is played with today's sidecar and packages, and then with the packages' doubles ([`crate::double`]).
-//! `make soak` also plays it with the sidecar of the oldest release, and with its packages.
+//! `make soak` also plays it with the sidecar of the latest release, and with its packages.
 //!
 //! A hash decides who of two members gets a single shard. So in a row with one shard, the second member joins after the
 //! fault, or while the first one's work ignores the signal.
@@ -16,7 +16,7 @@ use crate::step::Step::{self, *};
 use crate::step::Timing::{Default, Long, Short};
 use crate::step::Worker::{A, A2, B, RivalA, RivalB};
 use crate::step::{FOUR_SHARDS, TWO_SHARDS};
-use crate::trial::{AS_WRITTEN, Row, Trial, WITH_THE_OLD_PACKAGE, WITH_THE_OLD_SIDECAR, cases, play};
+use crate::trial::{AS_WRITTEN, Row, Trial, WITH_THE_LATEST_PACKAGE, WITH_THE_LATEST_SIDECAR, cases, play};
 
 const FAILED: &str = "the work failed";
 const RETRY_FAILED: Step = Options(r#"{"retry_failed": true}"#);
@@ -61,7 +61,7 @@ scenarios! {
         Once, Long: [Works(A), Skips(B), End(A), Returns(A), JobIs("ended", Some(0))];
     }
     a_lock_names_its_process {
-        Lock, Long: [NewPackage, NewSidecar, Works(A), IsShownAsHolder(A)];
+        Lock, Long: [Works(A), IsShownAsHolder(A)];
     }
     an_error_of_the_work_is_passed_on_and_the_right_is_given_back {
         Leadership | Lock, Long: [Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
@@ -74,77 +74,77 @@ scenarios! {
         Once, Long: [Works(RivalB), Skips(A)];
     }
     another_replica_takes_over_unless_the_leaders_work_may_begin_again {
-        Leadership, Long: [NewPackage, NewSidecar, Works(A), Waits(B), Fail(A), Raises(A, "work", FAILED),
+        Leadership, Long: [Works(A), Waits(B), Fail(A), Raises(A, "work", FAILED),
             Logged(A, FAILED), Works(B)];
-        Leadership, Long: [NewPackage, NewSidecar, Works(A), Waits(B), Cancel(A), Told(A), Cancelled(A), Works(B)];
-        Leadership, Short: [NewPackage, NewSidecar, Works(A), Waits(RivalB), Quit(A), Works(RivalB)];
+        Leadership, Long: [Works(A), Waits(B), Cancel(A), Told(A), Cancelled(A), Works(B)];
+        Leadership, Short: [Works(A), Waits(RivalB), Quit(A), Works(RivalB)];
         // The sidecar waits for 5 s before it hands over.
-        Leadership, Long: [NewPackage, NewSidecar, ExitHooks, Works(A), Waits(RivalB), EndAndStay(A),
+        Leadership, Long: [ExitHooks, Works(A), Waits(RivalB), EndAndStay(A),
             KeepsWaiting(RivalB), KeepsWaiting(RivalB), Quit(A), Works(RivalB)];
-        Leadership, Long: [NewPackage, NewSidecar, ExitHooks, Works(A), Waits(RivalB), End(A), Returns(A),
+        Leadership, Long: [ExitHooks, Works(A), Waits(RivalB), End(A), Returns(A),
             Works(RivalB)];
     }
     a_job_that_is_stopped_is_no_success {
-        Once, Short: [NewPackage, Works(A), Quit(A), JobIs("lost", None)];
-        Once, Long: [NewPackage, Works(A), Cancel(A), Told(A), Cancelled(A), JobIs("lost", None)];
+        Once, Short: [Works(A), Quit(A), JobIs("lost", None)];
+        Once, Long: [Works(A), Cancel(A), Told(A), Cancelled(A), JobIs("lost", None)];
     }
     a_start_that_comes_long_after_the_run_is_skipped_with_a_warning {
-        Once, Long: [NewSidecar, Options(r#"{"every_ms": 900000}"#), Works(RivalB), End(RivalB), Returns(RivalB),
+        Once, Long: [Options(r#"{"every_ms": 900000}"#), Works(RivalB), End(RivalB), Returns(RivalB),
             MuchLater, Skips(A), WarnedOnce(A, "long after")];
     }
     a_failed_run_is_repeated_on_request {
-        Once, Long: [NewPackage, NewSidecar, RETRY_FAILED, Works(A), Fail(A), Raises(A, "work", FAILED),
+        Once, Long: [RETRY_FAILED, Works(A), Fail(A), Raises(A, "work", FAILED),
             Works(B), End(B), Returns(B), JobIs("ended", Some(0)), Skips(RivalA)];
         // The text names `again`, which Go spells with a capital.
-        Once, Long: [NewPackage, RETRY_FAILED, Works(RivalB), Cancel(RivalB), Told(RivalB), Cancelled(RivalB),
+        Once, Long: [RETRY_FAILED, Works(RivalB), Cancel(RivalB), Told(RivalB), Cancelled(RivalB),
             Raises(A2, "lost", "gain")];
-        Once, Long: [NewPackage, Works(RivalB), Fail(RivalB), Raises(RivalB, "work", FAILED), Skips(RivalA), AGAIN,
+        Once, Long: [Works(RivalB), Fail(RivalB), Raises(RivalB, "work", FAILED), Skips(RivalA), AGAIN,
             Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
-        Once, Long: [NewPackage, Works(RivalA), AGAIN, Raises(A, "busy", "")];
+        Once, Long: [Works(RivalA), AGAIN, Raises(A, "busy", "")];
     }
     the_caller_learns_of_a_loss_whatever_error_the_work_then_has {
-        Lock | Once, Short: [NewPackage, Works(A), IgnoreSignal(A), FreezeSidecar(A), Told(A), ThawSidecar(A),
+        Lock | Once, Short: [Works(A), IgnoreSignal(A), FreezeSidecar(A), Told(A), ThawSidecar(A),
             Fail(A), Lost(A), Logged(A, FAILED)];
     }
     a_call_that_waits_can_be_stopped {
-        Leadership | Lock, Long: [NewPackage, Works(RivalA), Waits(A), Cancel(A), Cancelled(A)];
-        Shards, Long: [NewPackage, Works(RivalA), IgnoreSignal(RivalA), Waits(A), Cancel(A), Cancelled(A)];
-        Once, Long: [NewPackage, NoSidecar, Options(r#"{"start_timeout_ms": 600000}"#), Waits(A), Cancel(A),
+        Leadership | Lock, Long: [Works(RivalA), Waits(A), Cancel(A), Cancelled(A)];
+        Shards, Long: [Works(RivalA), IgnoreSignal(RivalA), Waits(A), Cancel(A), Cancelled(A)];
+        Once, Long: [NoSidecar, Options(r#"{"start_timeout_ms": 600000}"#), Waits(A), Cancel(A),
             Cancelled(A)];
     }
     a_cancelled_call_keeps_its_right_until_the_work_has_cleaned_up {
-        Leadership | Lock, Long: [NewPackage, Works(A), IgnoreSignal(A), Waits(RivalA), Cancel(A), Told(A),
+        Leadership | Lock, Long: [Works(A), IgnoreSignal(A), Waits(RivalA), Cancel(A), Told(A),
             Waits(RivalA), HeedSignal(A), Cancelled(A), Works(RivalA)];
     }
     a_resignation_hands_the_work_over {
         Leadership, Long: [Works(A), Waits(B), Resign(A), Told(A), Works(B)];
     }
     a_planned_stop_waits_for_work_that_outlasts_its_answer {
-        Leadership, Short: [NewPackage, NewSidecar, DRAIN_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB), Resign(A),
+        Leadership, Short: [DRAIN_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB), Resign(A),
             Told(A), KeepsWaiting(RivalB), HeedSignal(A), Works(RivalB), NotLogged(A, SLOW)];
-        Leadership, Short: [NewPackage, NewSidecar, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB),
+        Leadership, Short: [DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB),
             Cancel(A), Told(A), Terminate(A), OutlastsAnAnswer(RivalB), HeedSignal(A),
             Cancelled(A), Works(RivalB), SidecarExits(A), NotLogged(A, SLOW)];
         // A process that no longer asks is not waited for.
-        Leadership, Short: [NewPackage, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Terminate(A), Told(A),
+        Leadership, Short: [DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Terminate(A), Told(A),
             Freeze(A), Works(RivalB)];
-        Leadership, Long: [NewPackage, STOP_SLOWLY, Works(A), Waits(RivalB), Resign(A), Told(A), Works(RivalB)];
+        Leadership, Long: [STOP_SLOWLY, Works(A), Waits(RivalB), Resign(A), Told(A), Works(RivalB)];
     }
     work_that_outlasts_a_planned_stop_is_logged_once_with_what_to_raise {
-        Leadership, Short: [NewPackage, NewSidecar, DRAIN_SLOWLY, Options(r#"{"stop_within_ms": 3000}"#), Works(A),
+        Leadership, Short: [DRAIN_SLOWLY, Options(r#"{"stop_within_ms": 3000}"#), Works(A),
             IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB), GoesOn(RivalB), WarnedOnce(A, SLOW), Advised(A)];
-        Leadership, Short: [NewPackage, NewSidecar, Flag("--drain-timeout", "5s"), STOP_SLOWLY, Works(A),
+        Leadership, Short: [Flag("--drain-timeout", "5s"), STOP_SLOWLY, Works(A),
             IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB), WarnedOnce(A, LATE), Advised(A)];
-        Leadership, Short: [NewPackage, DRAIN_SLOWLY, STOP_AT_ONCE, Works(A), IgnoreSignal(A), Terminate(A), Told(A),
+        Leadership, Short: [DRAIN_SLOWLY, STOP_AT_ONCE, Works(A), IgnoreSignal(A), Terminate(A), Told(A),
             Works(RivalB), WarnedOnce(A, LATE), Advised(A)];
     }
     work_that_outlasts_a_loss_is_logged_once {
-        Leadership, Short: [NewPackage, Works(A), IgnoreSignal(A), Kill(A), Told(A), Works(RivalB), GoesOn(RivalB),
+        Leadership, Short: [Works(A), IgnoreSignal(A), Kill(A), Told(A), Works(RivalB), GoesOn(RivalB),
             WarnedOnce(A, SLOW), NotLogged(A, "--drain-timeout")];
     }
     a_planned_stop_waits_for_the_work_with_a_sidecar_or_package_of_the_latest_release {
         Leadership, Short: [LatestSidecar, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB), Terminate(A),
-            Told(A), OutlastsAnAnswer(RivalB), HeedSignal(A), Works(RivalB), NotLogged(A, "upgrade")];
+            Told(A), OutlastsAnAnswer(RivalB), HeedSignal(A), Works(RivalB)];
         Leadership, Short: [LatestPackage, DRAIN_SLOWLY, STOP_SLOWLY, Works(A), IgnoreSignal(A), Waits(RivalB), Terminate(A),
             Told(A), OutlastsAnAnswer(RivalB), HeedSignal(A), Works(RivalB)];
     }
@@ -156,9 +156,9 @@ scenarios! {
         Lock, Long: [Works(A), Terminate(A), Waits(RivalB), End(A), Returns(A), Works(RivalB)];
     }
     a_job_ends_and_is_recorded_after_its_sidecar_has_got_sigterm {
-        Once, Long: [NewSidecar, Leads(A), Works(B), Terminate(B), IsValid(B), End(B), Returns(B),
+        Once, Long: [Leads(A), Works(B), Terminate(B), IsValid(B), End(B), Returns(B),
             JobIs("ended", Some(0)), SidecarExits(B)];
-        Once, Long: [NewSidecar, Works(A), Terminate(A), IsValid(A), End(A), Returns(A), Restart(A),
+        Once, Long: [Works(A), Terminate(A), IsValid(A), End(A), Returns(A), Restart(A),
             JobIs("ended", Some(0))];
     }
     a_killed_sidecar_ends_the_work {
@@ -213,7 +213,7 @@ scenarios! {
             Raises(A, "unavailable", "BELLWETHER_API")];
     }
     a_call_that_gives_up_logs_that {
-        Leadership | Lock | Once | Shards, Long: [NewPackage, NoSidecar, Options(r#"{"start_timeout_ms": 200}"#),
+        Leadership | Lock | Once | Shards, Long: [NoSidecar, Options(r#"{"start_timeout_ms": 200}"#),
             Raises(A, "unavailable", ""), Logged(A, "BELLWETHER_API")];
     }
     a_package_of_the_latest_release_works_with_this_sidecar {
@@ -228,9 +228,9 @@ scenarios! {
         Once, Long: [Options(r#"{"every_ms": null, "schedule": "0 2 * * *", "timezone": "Mars/Olympus"}"#),
             Raises(A, "setting", "Mars/Olympus")];
         Shards, Long: [Options(r#"{"of": 20000}"#), Raises(A, "setting", "20000")];
-        Leadership | Shards, Long: [NewPackage, Options(r#"{"stop_within_ms": 7200000}"#),
+        Leadership | Shards, Long: [Options(r#"{"stop_within_ms": 7200000}"#),
             Raises(A, "setting", "ithin")];
-        Shards, Long: [NewPackage, Options(r#"{"max_concurrent": 0}"#), Raises(A, "setting", "oncurrent")];
+        Shards, Long: [Options(r#"{"max_concurrent": 0}"#), Raises(A, "setting", "oncurrent")];
     }
     the_work_of_a_shard_is_called_again_after_a_return_and_after_an_error {
         Shards, Long: [Works(A), End(A), Works(A), Fail(A), Works(A), Warned(A)];
@@ -240,44 +240,44 @@ scenarios! {
     a_shard_moves_when_its_work_has_returned_or_its_time_to_stop_is_over_and_the_other_goes_on {
         Shards, Long: [TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Waits(RivalB), Told(A), Waits(RivalB),
             HeedSignal(A), Works(RivalB), IsValid(A)];
-        Shards, Short: [NewPackage, TWO_SHARDS, Options(r#"{"stop_within_ms": 3000}"#), WorksOn(A, 2), IgnoreSignal(A),
+        Shards, Short: [TWO_SHARDS, Options(r#"{"stop_within_ms": 3000}"#), WorksOn(A, 2), IgnoreSignal(A),
             Works(RivalB), Told(A), OutlastsARest(A), WarnedOnce(A, LATE)];
     }
     a_move_waits_for_work_that_outlasts_its_answer {
-        Shards, Short: [NewPackage, NewSidecar, TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Waits(RivalB), Told(A),
+        Shards, Short: [TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Waits(RivalB), Told(A),
             KeepsWaiting(RivalB), HeedSignal(A), Works(RivalB), IsValid(A), NotLogged(A, LATE)];
     }
     a_slow_shard_delays_no_other_and_is_never_reported_as_stopped {
-        Shards, Long: [NewPackage, NewSidecar, FOUR_SHARDS, WorksOn(A, 4), IgnoreSignal(A), Waits(RivalB), Told(A),
+        Shards, Long: [FOUR_SHARDS, WorksOn(A, 4), IgnoreSignal(A), Waits(RivalB), Told(A),
             Told(A), HeedOnce(A), Works(RivalB), OutlastsARest(RivalB), HeedOnce(A), Works(RivalB)];
     }
     a_cancelled_member_hands_over_each_finished_shard_and_keeps_only_the_one_that_hangs {
-        Shards, Short: [NewPackage, NewSidecar, Options(r#"{"of": 3}"#), STOP_AT_ONCE, WorksOn(A, 3), IgnoreSignal(A),
+        Shards, Short: [Options(r#"{"of": 3}"#), STOP_AT_ONCE, WorksOn(A, 3), IgnoreSignal(A),
             Cancel(A), Told(A), Told(A), Told(A), HeedOnce(A), Works(RivalB), HeedOnce(A), Works(RivalB),
             GoesOn(RivalB), Failing(1), WarnedOnce(A, "ithin"), NotLogged(A, LATE),
             Cancel(RivalB), Told(RivalB), Told(RivalB), Cancelled(RivalB), Waits(A), MemberIs("leaving", 1),
             HeedOnce(A), Cancelled(A)];
     }
     a_shard_that_comes_back_to_a_call_that_hangs_is_failing_until_it_starts {
-        Shards, Short: [NewPackage, NewSidecar, TWO_SHARDS, STOP_AT_ONCE, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB),
+        Shards, Short: [TWO_SHARDS, STOP_AT_ONCE, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB),
             Told(A), Cancel(RivalB), Told(RivalB), Cancelled(RivalB), Failing(1), MemberIs("working", 2),
             WarnedOnce(A, "cannot start"), IsValid(A), HeedSignal(A), Works(A), Failing(0)];
     }
     work_that_keeps_failing_is_failing_until_it_returns {
-        Shards, Short: [NewPackage, NewSidecar, Works(A), Fail(A), Works(A), Fail(A), Works(A), Failing(0), Fail(A),
+        Shards, Short: [Works(A), Fail(A), Works(A), Fail(A), Works(A), Failing(0), Fail(A),
             Failing(1), Works(A), End(A), Failing(0)];
     }
     shards_take_turns_under_a_limit {
-        Shards, Long: [NewPackage, Options(r#"{"of": 3, "max_concurrent": 2}"#), WorksOn(A, 2), IsValid(A), End(A),
+        Shards, Long: [Options(r#"{"of": 3, "max_concurrent": 2}"#), WorksOn(A, 2), IsValid(A), End(A),
             Works(A), OutlastsARest(A), HasServed(3)];
         // The first shard is due again, and the third has waited longer.
-        Shards, Long: [NewPackage, Options(r#"{"of": 3}"#), ONE_AT_A_TIME, Works(A), End(A), Works(A), OutlastsARest(A),
+        Shards, Long: [Options(r#"{"of": 3}"#), ONE_AT_A_TIME, Works(A), End(A), Works(A), OutlastsARest(A),
             End(A), Works(A), HasServed(3)];
         // Two shards move, and at least one of them only waits for its turn.
-        Shards, Long: [NewPackage, NewSidecar, FOUR_SHARDS, ONE_AT_A_TIME, Works(A), IgnoreSignal(A), Works(RivalB)];
+        Shards, Long: [FOUR_SHARDS, ONE_AT_A_TIME, Works(A), IgnoreSignal(A), Works(RivalB)];
     }
     a_cancelled_member_keeps_its_shards_until_the_work_has_returned_and_starts_no_other {
-        Shards, Short: [NewPackage, Works(A), IgnoreSignal(A), Cancel(A), Told(A), KeepsWaiting(RivalB),
+        Shards, Short: [Works(A), IgnoreSignal(A), Cancel(A), Told(A), KeepsWaiting(RivalB),
             HeedSignal(A), Cancelled(A), Works(RivalB)];
         Shards, Long: [TWO_SHARDS, WorksOn(A, 2), Works(RivalB), Told(A), IgnoreSignal(A), Cancel(A), Told(A),
             Cancel(RivalB), Told(RivalB), Cancelled(RivalB), KeepsWaiting(A), HeedSignal(A), Cancelled(A),
@@ -301,8 +301,8 @@ fn each_kind_has_rows_for_each_order_of_the_double_and_for_both_sides_of_the_rel
         }
         // A rule that leaves out too much would pass all other tests.
         assert!(played(WITH_THE_DOUBLE, kind, Double) >= 5, "{kind}");
-        assert!(played(WITH_THE_OLD_SIDECAR, kind, OldSidecar) >= 5, "{kind}");
-        assert!(played(WITH_THE_OLD_PACKAGE, kind, OldPackage) >= 5, "{kind}");
+        assert!(played(WITH_THE_LATEST_SIDECAR, kind, LatestSidecar) >= 5, "{kind}");
+        assert!(played(WITH_THE_LATEST_PACKAGE, kind, LatestPackage) >= 5, "{kind}");
     }
 }
 
@@ -310,11 +310,12 @@ fn each_kind_has_rows_for_each_order_of_the_double_and_for_both_sides_of_the_rel
 #[test]
 fn work_that_goes_on_after_a_stop_learns_what_to_check_besides_valid() -> Result<()> {
     with_installed(&[Runner::Node, Runner::Go], |runners| {
-        let settings = [(Leadership, NewSidecar), (Lock, NewSidecar), (Once, NewSidecar), (Leadership, Double)];
+        let settings = [(Leadership, None), (Lock, None), (Once, None), (Leadership, Some(Double))];
         let trials: Vec<_> = runners.iter().flat_map(|&runner| settings.map(|it| (runner, it))).collect();
-        in_parallel(&trials, |&(runner, (kind, sidecar))| {
+        in_parallel(&trials, |&(runner, (kind, double))| {
             let warned = WarnedOnce(A, if runner == Runner::Go { "ctx.Err()" } else { "hold.signal.aborted" });
-            let steps = [sidecar, Works(A), IgnoreSignal(A), Cancel(A), Told(A), warned, HeedSignal(A), Cancelled(A)];
+            let steps = [Works(A), IgnoreSignal(A), Cancel(A), Told(A), warned, HeedSignal(A), Cancelled(A)];
+            let steps = [double.as_slice(), &steps].concat();
             let mut trial = Trial::new(runner, kind, Long, None)?;
             trial.take(&steps).with_context(|| format!("{runner}, {kind}\n{}", trial.output()))
         })
@@ -339,25 +340,13 @@ mod soak {
     use anyhow::{Result, ensure};
 
     use super::SCENARIOS;
-    use crate::trial::{
-        Version, WITH_THE_LATEST_PACKAGE, WITH_THE_LATEST_SIDECAR, WITH_THE_OLD_PACKAGE, WITH_THE_OLD_SIDECAR, play,
-    };
+    use crate::trial::{Version, WITH_THE_LATEST_PACKAGE, WITH_THE_LATEST_SIDECAR, play};
 
     fn play_all(version: Version) -> Result<()> {
         let errors = SCENARIOS.iter().filter_map(|(name, rows)| play(name, rows, version).err());
         let failures: Vec<_> = errors.map(|error| format!("{error:#}")).collect();
         ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
         Ok(())
-    }
-
-    #[test]
-    fn the_packages_pass_the_table_with_the_sidecar_of_the_oldest_release() -> Result<()> {
-        play_all(WITH_THE_OLD_SIDECAR)
-    }
-
-    #[test]
-    fn the_packages_of_the_oldest_release_pass_the_table() -> Result<()> {
-        play_all(WITH_THE_OLD_PACKAGE)
     }
 
     #[test]
@@ -368,38 +357,5 @@ mod soak {
     #[test]
     fn the_packages_of_the_latest_release_pass_the_table() -> Result<()> {
         play_all(WITH_THE_LATEST_PACKAGE)
-    }
-
-    mod oldest_release {
-        use super::super::*;
-
-        scenarios! {
-            // The packages' own tests play a sidecar that is too old.
-            a_sidecar_of_the_oldest_release_has_all_that_a_package_needs {
-                Leadership | Lock, Long: [OldSidecar, Works(A), Waits(RivalA), End(A), Returns(A), Works(RivalA)];
-                Lock, Long: [OldSidecar, Works(A), NotLogged(A, "pid"), End(A), Returns(A), Works(RivalA)];
-                Shards, Long: [OldSidecar, Works(A), Waits(RivalA), Cancel(A), Told(A), Cancelled(A), Works(RivalA)];
-                Once, Long: [OldSidecar, RETRY_FAILED, Works(A), End(A), Returns(A), JobIs("ended", Some(0)),
-                    WarnedOnce(A, "retry_failed")];
-                Leadership, Long: [OldSidecar, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA),
-                    WarnedOnce(A, "outcome")];
-                // In a planned stop, that sidecar waits only for its last answer.
-                Leadership, Short: [OldSidecar, STOP_SLOWLY, Works(A), GoesOn(A), IgnoreSignal(A), Terminate(A), Told(A),
-                    Works(RivalB), WarnedOnce(A, LATE), WarnedOnce(A, "upgrade"), NotLogged(A, "shard")];
-                // That sidecar does not wait for the job, so the package reports the end to the next one.
-                Once, Long: [OldSidecar, Works(A), Terminate(A), End(A), Restart(A), Returns(A), JobIs("ended", Some(0))];
-                // That sidecar cannot be told which shard is slow, so both wait.
-                Shards, Long: [OldSidecar, FOUR_SHARDS, WorksOn(A, 4), IgnoreSignal(A), Waits(RivalB), Told(A), Told(A),
-                    HeedOnce(A), OutlastsARest(A), Waits(RivalB), HeedOnce(A), WorksOn(RivalB, 2), WarnedOnce(A, "upgrade")];
-            }
-            a_package_of_the_oldest_release_works_with_this_sidecar {
-                Leadership | Lock, Long: [OldPackage, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
-                Shards, Long: [OldPackage, Works(A), Terminate(A), Told(A), Works(RivalB)];
-                Leadership, Short: [OldPackage, DRAIN_SLOWLY, Works(A), IgnoreSignal(A), Terminate(A), Told(A), Works(RivalB)];
-                Once, Long: [OldPackage, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
-                Shards, Short: [OldPackage, TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB), Told(A), IsValid(A),
-                    WarnedOnce(A, LATE)];
-            }
-        }
     }
 }

@@ -38,16 +38,13 @@ pub struct Row {
 pub type Version = fn(Kind, &[Step]) -> Option<Vec<Step>>;
 
 pub const AS_WRITTEN: Version = |_, steps| Some(steps.to_vec());
-pub const WITH_THE_OLD_SIDECAR: Version = |_, steps| with_the_release(Step::OldSidecar, &[Step::NewSidecar], steps);
-pub const WITH_THE_OLD_PACKAGE: Version = |_, steps| with_the_release(Step::OldPackage, &[Step::NewPackage], steps);
-pub const WITH_THE_LATEST_SIDECAR: Version = |_, steps| with_the_release(Step::LatestSidecar, &[], steps);
-pub const WITH_THE_LATEST_PACKAGE: Version = |_, steps| with_the_release(Step::LatestPackage, &[], steps);
+pub const WITH_THE_LATEST_SIDECAR: Version = |_, steps| with_the_release(Step::LatestSidecar, steps);
+pub const WITH_THE_LATEST_PACKAGE: Version = |_, steps| with_the_release(Step::LatestPackage, steps);
 
-const RELEASES: [Step; 4] = [Step::OldSidecar, Step::OldPackage, Step::LatestSidecar, Step::LatestPackage];
+const RELEASES: [Step; 2] = [Step::LatestSidecar, Step::LatestPackage];
 
-fn with_the_release(old: Step, lacking: &[Step], steps: &[Step]) -> Option<Vec<Step>> {
-    let is_left_out = steps.iter().any(|step| lacking.contains(step) || RELEASES.contains(step));
-    (!is_left_out).then(|| [&[old], steps].concat())
+fn with_the_release(release: Step, steps: &[Step]) -> Option<Vec<Step>> {
+    (!steps.iter().any(|step| RELEASES.contains(step))).then(|| [&[release], steps].concat())
 }
 
 /// What one runner plays.
@@ -61,9 +58,7 @@ pub fn cases(rows: &[Row], version: Version) -> impl Iterator<Item = (Kind, Timi
 pub fn play(scenario: &str, rows: &[Row], version: Version) -> Result<()> {
     let cases: Vec<_> = cases(rows, version).collect();
     let needs = |step| cases.iter().any(|(_, _, steps)| steps.contains(&step));
-    let lacks_latest = (needs(Step::LatestSidecar) || needs(Step::LatestPackage)) && released::folder().is_none();
-    let lacks_oldest = (needs(Step::OldSidecar) || needs(Step::OldPackage)) && released::oldest_folder().is_none();
-    if lacks_latest || lacks_oldest {
+    if RELEASES.into_iter().any(needs) && released::folder().is_none() {
         return skip(released::MISSING);
     }
     let server = needs(Step::InEtcd).then(|| block_on(EtcdServer::start_with(EtcdOptions::fast()))).transpose()?;
@@ -165,11 +160,9 @@ impl Trial {
     fn step(&mut self, step: Step) -> Result<()> {
         match step {
             // `play` has started etcd, and has chosen the rows.
-            Step::InEtcd | Step::ExitHooks | Step::NewSidecar | Step::NewPackage => {}
-            Step::OldPackage => self.tree = released::oldest_folder().context(released::MISSING)?,
+            Step::InEtcd | Step::ExitHooks => {}
             Step::LatestPackage => self.tree = released::folder().context(released::MISSING)?,
             Step::Double => self.options["double"] = json!("grants"),
-            Step::OldSidecar => self.replicas.use_release(released::oldest_program())?,
             Step::LatestSidecar => self.replicas.use_release(released::program())?,
             Step::NoSidecar => self.replicas.address = Address::Unused,
             Step::OtherElection => self.replicas.election += "-other",

@@ -213,8 +213,8 @@ mod soak {
     use super::*;
 
     #[test]
-    fn a_released_sidecar_grants_the_lock_whether_or_not_it_knows_processes() -> Result<()> {
-        let Some(released) = released::oldest_program() else { return support::skip(released::MISSING) };
+    fn a_sidecar_of_the_latest_release_grants_the_lock() -> Result<()> {
+        let Some(released) = released::program() else { return support::skip(released::MISSING) };
         let fixture = Fixture::new()?;
         let sidecar = Sidecar::start(&fixture.store.sidecar(released, "old"))?;
         let (records, _) = records_seen_by_command(&fixture, Some(&sidecar))?;

@@ -1,4 +1,4 @@
-//! Sidecars of the oldest release and new ones stand in one long line, while the new ones move.
+//! Sidecars of the latest release and new ones stand in one long line, and move.
 
 use std::path::Path;
 use std::time::Duration;
@@ -35,7 +35,7 @@ fn all_name(group: &SidecarGroup, running: &[String], lead: &LeadingAnswer) -> R
 /// Each leads in its turn, with an election in etcd during its term. No lease expires, and no read that comes once in a
 /// lease repairs anything. A sidecar that took a move for a restored store would never lead.
 async fn each_leads_in_its_turn(lock: &str) -> Result<()> {
-    let Some(released) = released::oldest_program() else { return skip(released::MISSING) };
+    let Some(released) = released::program() else { return skip(released::MISSING) };
     let etcd = EtcdCluster::start(three_members()).await?;
     let mut group =
         SidecarGroup::new(BINARY, etcd.endpoints(), &[&STEADY, &["--lock", lock, "--answer-validity", "100ms"]])
@@ -50,9 +50,7 @@ async fn each_leads_in_its_turn(lock: &str) -> Result<()> {
         etcd.move_leader_on().await?;
         // Some terms end during the move, or before the heir has moved.
         if turn % 3 != 2 {
-            if lead.name.starts_with("new") {
-                etcd.wait_for_move(&key).await?;
-            }
+            etcd.wait_for_move(&key).await?;
             if turn == 0 {
                 // It has seen the lock only after the move.
                 join(&mut group, "old-late", &released)?;

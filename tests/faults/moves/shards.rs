@@ -115,8 +115,8 @@ mod soak {
     use super::*;
 
     #[tokio::test]
-    async fn the_oldest_release_respects_moved_claims_and_takes_them_over() -> Result<()> {
-        let Some(released) = released::oldest_program() else { return skip(released::MISSING) };
+    async fn the_latest_release_respects_moved_claims_and_takes_them_over() -> Result<()> {
+        let Some(released) = released::program() else { return skip(released::MISSING) };
         a_session_moves_beside(&released).await
     }
 

@@ -49,10 +49,9 @@ mod soak {
     use super::{Result, StateFolder, ensure};
     use crate::fixture::{BINARY, one_member};
 
-    /// The release cannot resume such a term, and may have to wait for the lease. So that is the default one.
     #[tokio::test]
-    async fn the_oldest_release_leads_with_the_folder_of_a_moved_term() -> Result<()> {
-        let Some(binary) = released::oldest_program() else { return skip(released::MISSING) };
+    async fn the_latest_release_resumes_a_moved_term() -> Result<()> {
+        let Some(binary) = released::program() else { return skip(released::MISSING) };
         let (mut etcd, folder) = (one_member().await?, StateFolder::new()?);
         let group =
             SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--keepalive-interval", "500ms"], &folder.flags()?]);
@@ -64,7 +63,7 @@ mod soak {
         new.kill9()?;
         folder.backdate()?;
         let (_old, next) = Sidecar::start_leader(&SidecarOptions { binary, ..group.options("leader") })?;
-        ensure!(next > term, "term {next} after {term}");
+        ensure!(next == term, "term {next} after {term}");
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! The latest release and the oldest supported one, which scripts/tools.sh builds as `released` and `oldest-release`.
+//! The latest release, which scripts/tools.sh builds as `released`.
 
 use std::env;
 use std::path::PathBuf;
@@ -15,15 +15,4 @@ pub fn folder() -> Option<PathBuf> {
 #[must_use]
 pub fn program() -> Option<PathBuf> {
     Some(folder()?.join("bellwether"))
-}
-
-/// The same folder for 0.3.0, the oldest sidecar that the client libraries support. That version moves no leases.
-#[must_use]
-pub fn oldest_folder() -> Option<PathBuf> {
-    env::var_os("BELLWETHER_OLDEST_RELEASE").map(PathBuf::from)
-}
-
-#[must_use]
-pub fn oldest_program() -> Option<PathBuf> {
-    Some(oldest_folder()?.join("bellwether"))
 }
