@@ -10,10 +10,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/url"
-	"slices"
-	"strings"
-	"sync"
 	"time"
 )
 
@@ -105,64 +101,10 @@ func (s *Sidecar) newCall(what string, work Work) (*call, error) {
 
 func (c *call) givesUp(err error) error { return c.sidecar.givesUp(c.what, err) }
 
-// The parameters that older sidecars refuse, and what is missing without them. Those of one entry came together.
-var newerParameters = []struct {
-	route  string
-	names  []string
-	effect string
-}{
-	{"/leader", []string{"outcome"}, "no other replica takes over when the leader's work fails"},
-	{"/leader", []string{"stop_within"}, "a planned stop does not wait for the leader's work"},
-	{"/once", []string{"retry_failed"}, "a failed run is not repeated"},
-	{"/once", []string{"command_hash"}, "it cannot warn if two functions share a job's name"},
-	{
-		"/shards", []string{"stop_within", "busy", "leaving", "failing"},
-		"a shard that must move waits only for its last answer, and no alert shows shards that fail",
-	},
-	// The application loses nothing, so nobody is warned.
-	{"/locks", []string{"pid", "program"}, ""},
-}
-
-// Those of them that this process has warned of.
-var refusedParameters sync.Map
-
-// send asks again without each parameter that the sidecar is too old for. It does not remember them, because the
-// sidecar may be upgraded at any time.
-func (c *call) send(ctx context.Context, method, target string, timeout time.Duration) (*http.Response, []byte, error) {
-	response, body, err := c.exchange(ctx, method, target, timeout)
-	var refusal answer
-	if err != nil || response.StatusCode != http.StatusBadRequest || json.Unmarshal(body, &refusal) != nil {
-		return response, body, err
-	}
-	path, encoded, _ := strings.Cut(target, "?")
-	query, _ := url.ParseQuery(encoded)
-	isRefused := func(name string) bool {
-		return query.Has(name) && strings.HasPrefix(refusal.Error, `"`+name+`" is not a parameter`)
-	}
-	for _, newer := range newerParameters {
-		if !strings.HasPrefix(path, newer.route) || !slices.ContainsFunc(newer.names, isRefused) {
-			continue
-		}
-		_, hasWarned := refusedParameters.LoadOrStore(newer.route+"?"+newer.names[0], nil)
-		if !hasWarned && newer.effect != "" {
-			c.log.Warn("bellwether: the sidecar does not know " + newer.names[0] + ", so " + newer.effect + "; upgrade it")
-		}
-		// Without its exceptions, stopped would release shards whose work still runs.
-		if query.Has("busy") {
-			query.Del("stopped")
-		}
-		for _, name := range newer.names {
-			query.Del(name)
-		}
-		return c.send(ctx, method, path+"?"+query.Encode(), timeout)
-	}
-	return response, body, nil
-}
-
 // ask fails with ErrSetting if it is useless to ask again.
 func (c *call) ask(ctx context.Context, method, target string, timeout time.Duration) (answer, error) {
 	a := answer{sent: time.Now()}
-	response, body, err := c.send(ctx, method, target, timeout)
+	response, body, err := c.exchange(ctx, method, target, timeout)
 	if errors.Is(err, errNotHTTP) || errors.Is(err, errTooLong) {
 		return a, c.noSidecar(err.Error())
 	} else if err != nil {
@@ -200,7 +142,7 @@ func (c *call) noSidecar(why string) error {
 }
 
 func (c *call) tooOld() error {
-	return newError(ErrSetting, "%s needs Bellwether 0.3.0 or newer at %s; upgrade the sidecar, "+
+	return newError(ErrSetting, "%s needs Bellwether 0.6.0 or newer at %s; upgrade the sidecar, "+
 		"or set BELLWETHER_API to its --http", c.what, c.address.text)
 }
 
@@ -253,7 +195,7 @@ func (c *call) retry(ctx context.Context, cause error, pause time.Duration, limi
 // release tries twice, because the sidecar may have closed a connection that was idle.
 func (c *call) release(target string) {
 	for range 2 {
-		if _, _, err := c.send(context.Background(), http.MethodDelete, target, giveBackTimeout); err == nil {
+		if _, _, err := c.exchange(context.Background(), http.MethodDelete, target, giveBackTimeout); err == nil {
 			return
 		}
 	}

@@ -161,22 +161,16 @@ type twoJobs struct{}
 func (twoJobs) report(context.Context, *Hold) error  { return nil }
 func (twoJobs) cleanup(context.Context, *Hold) error { return nil }
 
-func TestEachFunctionHasItsOwnHashAndAnOldSidecarGetsNone(t *testing.T) {
+func TestEachFunctionHasItsOwnHash(t *testing.T) {
 	t.Parallel()
-	refusedParameters.Delete("/once?command_hash")
-	s := serve(t, func(request *http.Request) reply {
-		if request.URL.Query().Has("command_hash") {
-			return reply{400, `{"error":"\"command_hash\" is not a parameter of this call"}`}
-		}
-		return reply{409, `{"yours":false}`}
-	})
+	s := serve(t, func(*http.Request) reply { return reply{409, `{"yours":false}`} })
 	for _, work := range []Work{twoJobs{}.report, twoJobs{}.report, twoJobs{}.cleanup} {
 		if _, err := s.Once(background, Job{Name: "report", Every: time.Hour}, work); err != nil {
 			t.Fatal(err)
 		}
 	}
 	hash := func(index int) string { return parameter(s.seen("command_hash=")[index], "command_hash") }
-	if len(hash(0)) != 2 || hash(0) != hash(1) || hash(0) == hash(2) || len(s.seen("share a job's name")) != 1 {
+	if len(hash(0)) != 2 || hash(0) != hash(1) || hash(0) == hash(2) {
 		t.Error(s.seen(""))
 	}
 }

@@ -200,28 +200,6 @@ func TestEachCallLogsThatItGivesUp(t *testing.T) {
 	}
 }
 
-func TestAnOldSidecarIsAskedAgainWithoutWhatItDoesNotKnow(t *testing.T) {
-	for _, newer := range newerParameters {
-		refusedParameters.Delete(newer.route + "?" + newer.names[0])
-	}
-	s := serve(t, lasting)
-	s.unknown.Store([]string{"outcome", "retry_failed"})
-	own, job := errors.New("its own"), hourly
-	job.RetryFailed = true
-	for round := 1; round <= 2; round++ {
-		wantError(t, s.Lead(background, func(context.Context, *Hold) error { return own }), own)
-		if ran, err := s.Once(background, job, nothing); !ran || err != nil || len(s.seen("DELETE")) != 2*round {
-			t.Error(ran, err, s.seen(""))
-		}
-	}
-	if len(s.seen("does not know outcome")) != 1 || len(s.seen("does not know retry_failed")) != 1 {
-		t.Error(s.seen("WARN"))
-	}
-	s.unknown.Store([]string{"retry_failed", "ttl"})
-	_, err := s.Once(background, job, never(t))
-	wantError(t, err, ErrSetting, "ttl")
-}
-
 func TestAFailedTakeIsRepeatedWithTheSameID(t *testing.T) {
 	t.Parallel()
 	forEachKind(t, func(t *testing.T, k kind) {

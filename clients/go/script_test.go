@@ -39,8 +39,6 @@ type script struct {
 	t           *testing.T
 	connections atomic.Int32
 	open        atomic.Int32
-	// The parameters that it refuses, as an old sidecar does.
-	unknown atomic.Value
 
 	mutex  sync.Mutex
 	events []string
@@ -62,10 +60,7 @@ func serveOn(t *testing.T, network, place string, respond func(*http.Request) re
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprintf(s, "%s %s", r.Method, r.RequestURI)
 			answer := reply{204, ""}
-			unknown, _ := s.unknown.Load().([]string)
-			if at := slices.IndexFunc(unknown, r.URL.Query().Has); at >= 0 {
-				answer = reply{400, fmt.Sprintf(`{"error":"\"%s\" is not a parameter of this call"}`, unknown[at])}
-			} else if strings.HasSuffix(r.URL.Path, "/end") && !strings.Contains(r.URL.Path, "slow-end") {
+			if strings.HasSuffix(r.URL.Path, "/end") && !strings.Contains(r.URL.Path, "slow-end") {
 				answer = reply{200, "{}"}
 			} else if r.Method != http.MethodDelete {
 				answer = respond(r)

@@ -227,11 +227,8 @@ func joined(indexes []int) string {
 
 func (l listed) isOneOf(of int) bool { return l.Term != nil && l.Index >= 0 && l.Index < of }
 
-// stopping returns the shards that must move, or nil for an old sidecar, and whether they make sense.
+// stopping returns the shards that must move, and whether the answer has such a list.
 func (a answer) stopping(of int) (map[int]kept, bool) {
-	if a.Stopping == nil {
-		return nil, true
-	}
 	stopping := make(map[int]kept, len(a.Stopping))
 	for _, shard := range a.Stopping {
 		if !shard.isOneOf(of) || shard.ValidFor == nil {
@@ -239,7 +236,7 @@ func (a answer) stopping(of int) (map[int]kept, bool) {
 		}
 		stopping[shard.Index] = kept{*shard.Term, shard.ValidFor.duration()}
 	}
-	return stopping, true
+	return stopping, a.Stopping != nil
 }
 
 // terms returns the term of each listed shard by its index, and whether the answer is such a list.

@@ -25,16 +25,14 @@ func entries(shards terms, more string) string {
 	return strings.Join(list, ",")
 }
 
-// listingFor is the answer of an old sidecar.
 func listingFor(validMS, epoch int, version string, shards terms) reply {
-	return reply{200, fmt.Sprintf(`{"shards":[%s],"epoch":%d,"waited_ms":0,"valid_for_ms":%d,"version":%q}`,
+	return reply{200, fmt.Sprintf(`{"shards":[%s],"stopping":[],"epoch":%d,"waited_ms":0,"valid_for_ms":%d,"version":%q}`,
 		entries(shards, ""), epoch, validMS, version)}
 }
 
-// stopping makes it the answer of a new one.
 func (r reply) stopping(validMS int, shards terms) reply {
 	list := entries(shards, fmt.Sprintf(`,"valid_for_ms":%d`, validMS))
-	return reply{r.status, `{"stopping":[` + list + "]," + r.body[1:]}
+	return reply{r.status, strings.Replace(r.body, `"stopping":[`, `"stopping":[`+list, 1)}
 }
 
 func listing(version string, shards terms) reply { return listingFor(3_600_000, 1, version, shards) }
@@ -171,25 +169,6 @@ func TestAShardThatMustMoveIsBusyUntilItsWorkHasReturnedWhichEndsTheLongPoll(t *
 	g.asks("stopped=v2&busy=")
 	if warnings := g.seen("WARN"); len(warnings) > 0 {
 		t.Error(warnings)
-	}
-}
-
-func TestAnOldSidecarHearsOfNoStopWhileAShardIsBusyAndANewOneHearsEverythingAgain(t *testing.T) {
-	refusedParameters.Delete("/shards?stop_within")
-	g := join(t, listing("v1", terms{0: 10, 1: 11}), nil)
-	s := g.started(2)
-	g.unknown.Store([]string{"busy", "stop_within"})
-	g.change(listing("v2", nil), "seen=v2&stop_within=&busy=&stopped=")
-	if requests := g.seen("stopped=v2"); len(requests) != len(g.seen("busy=0%2C1")) || len(g.seen("upgrade it")) != 1 {
-		t.Error(g.seen(""))
-	}
-	g.unknown.Store([]string{})
-	s[1].end <- nil
-	g.asks("stopped=v2&busy=0&stop_within=30000ms&wait=30000ms")
-	g.unknown.Store([]string{"busy", "stop_within"})
-	s[0].end <- nil
-	if g.asks("stopped=v2&busy=&stop_within="); len(g.seen("upgrade it")) != 1 {
-		t.Error(g.seen("WARN"))
 	}
 }
 
@@ -340,7 +319,7 @@ func TestARefusalEndsShardsAfterTheWork(t *testing.T) {
 }
 
 func TestWhatCanNeverWorkEndsShards(t *testing.T) {
-	noTerm := reply{200, `{"version":"v1","shards":[{"index":0}]}`}
+	noTerm := reply{200, `{"version":"v1","shards":[{"index":0}],"stopping":[]}`}
 	outOfRange := listing("v1", nil).stopping(1, terms{8: 1})
 	for _, r := range []reply{{200, `{"version":"v1"}`}, noTerm, listing("v1", terms{8: 1}), outOfRange, {404, "{}"}} {
 		s := serve(t, always(r))

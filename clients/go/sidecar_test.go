@@ -160,7 +160,7 @@ func TestAnswersThatCanNeverWork(t *testing.T) {
 	const stranger = "not a sidecar's"
 	for answer, part := range map[reply]string{
 		{400, `{"error":"the reason"}`}: "the reason", {403, `{"error":"the reason"}`}: "the reason",
-		{404, `{"error":"nothing"}`}: "0.3.0", {302, ""}: stranger, {200, "<html>"}: stranger, {204, ""}: stranger,
+		{404, `{"error":"nothing"}`}: "0.6.0", {302, ""}: stranger, {200, "<html>"}: stranger, {204, ""}: stranger,
 		{200, "{}"}: stranger, {200, "null"}: stranger, {409, "{}"}: stranger, {503, "{}"}: stranger,
 		{200, `{"term":7,"valid_for_ms":-1}`}: stranger, {200, strings.Repeat(" ", longestAnswer)}: "too long",
 	} {
@@ -173,7 +173,7 @@ func TestAnswersThatCanNeverWork(t *testing.T) {
 func TestASidecarThatIgnoresTheOwnerIsTooOld(t *testing.T) {
 	for _, status := range []int{200, 503} {
 		s := serve(t, always(reply{status, `{"term":7,"valid_for_ms":1000,"version":"v"}`}))
-		wantError(t, s.Lead(background, never(t)), ErrSetting, "needs Bellwether 0.3.0 or newer")
+		wantError(t, s.Lead(background, never(t)), ErrSetting, "needs Bellwether 0.6.0 or newer")
 	}
 }
 

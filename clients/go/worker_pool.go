@@ -214,7 +214,7 @@ func (w *workerPool) review(r *review, isLeaving bool) {
 	}
 }
 
-// accept takes all that an answer lists. An old sidecar does not say what is stopping, and that map is then nil.
+// accept takes all that an answer lists.
 func (w *workerPool) accept(terms map[int]uint64, g grant, stopping map[int]kept) {
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
@@ -239,7 +239,7 @@ func (w *workerPool) accept(terms map[int]uint64, g grant, stopping map[int]kept
 			t.deadline = later(t.deadline, g.from.Add(k.validity))
 		}
 		// Calls that hang for shards that are gone must not fill the list.
-		if isKept || stopping == nil || time.Now().Before(t.deadline) {
+		if isKept || time.Now().Before(t.deadline) {
 			w.busy[index] = true
 		}
 	}

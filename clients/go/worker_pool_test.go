@@ -79,11 +79,8 @@ func TestWorkIsLateOnlyWhenTheLastAnswerForItsStoppingShardHasEnded(t *testing.T
 	b.reports(21*time.Minute, "0", "")
 	b.hasWarned("has not returned in time", 1)
 
-	// An old sidecar that stops keeps the shard beyond its answers, and does not say so.
 	b.locked(func() { b.turns[0].deadline = time.Now() })
 	b.accept(nil, anHour(), nil)
-	b.reports(0, "0", "")
-	b.accept(nil, anHour(), map[int]kept{})
 	b.reports(0, "", "")
 }
 

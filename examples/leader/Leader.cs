@@ -77,7 +77,6 @@ public sealed class Leader
         MaxResponseContentBufferSize = 65_536, // Far more than a sidecar sends.
     };
     static volatile bool everAnswered; // Then the address is right, and silence is a restart.
-    static int warnedOfOldSidecar;
 
     readonly string api, owner = Guid.NewGuid().ToString();
     readonly CancellationTokenSource stop;
@@ -186,10 +185,6 @@ public sealed class Leader
             try
             {
                 using var response = await Client.DeleteAsync($"{api}/leader?owner={owner}{outcome}", timeout.Token);
-                if ((int)response.StatusCode != 400 || outcome == "") return;
-                await GiveBack("");
-                if (Interlocked.Exchange(ref warnedOfOldSidecar, 1) == 0)
-                    Warn("the sidecar does not know outcome, so no replica takes over after an error; upgrade it");
                 return;
             }
             catch (Exception error) when (error is HttpRequestException or OperationCanceledException) { }
@@ -213,7 +208,7 @@ public sealed class Leader
             {
                 if (status == 503 && body["error"] != null) return Failed($"{status} {text}");
                 var why = status is 400 or 403
-                    ? "refuses" : "is no sidecar, or too old: this needs Bellwether 0.3.0 or newer";
+                    ? "refuses" : "is no sidecar, or too old: this needs Bellwether 0.6.0 or newer";
                 throw new IOException($"BELLWETHER_API: {api} {why}: {status} {text}");
             }
             (everAnswered, nextWarning, seen) = (true, 0, (string)body["version"]!);

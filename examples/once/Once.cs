@@ -107,7 +107,7 @@ public sealed class Once
             if (!answer.IsUnclear && answer.Body["yours"] == null)
             {
                 var why = answer.Status is 400 or 403
-                    ? "refuses" : "is no sidecar, or too old: this needs Bellwether 0.3.0 or newer";
+                    ? "refuses" : "is no sidecar, or too old: this needs Bellwether 0.6.0 or newer";
                 throw GiveUp($"{job}: BELLWETHER_API: {api} {why}: {answer.Status} {answer.Text}");
             }
             if (answer.Status != 0) everAnswered = true;

@@ -232,10 +232,9 @@ fn an_old_sidecar_is_an_error(language: &Language) -> Result<()> {
         ensure!(caller.count(" starts")? == 0, "{}", caller.printed()?);
         Ok(caller.count(" threw ")? == 2)
     })?;
-    caller.both_threw("needs Bellwether 0.3.0 or newer")
+    caller.both_threw("needs Bellwether 0.6.0 or newer")
 }
 
-/// Plays a sidecar that knows no `outcome`, so it sees both what a call sends and what it falls back to.
 fn the_sidecar_learns_how_the_leaders_work_has_ended(language: &Language) -> Result<()> {
     // In these two terms the answers are short, and then there are none.
     const SHORT: u64 = 3;
@@ -253,7 +252,7 @@ fn the_sidecar_learns_how_the_leaders_work_has_ended(language: &Language) -> Res
                 let value = |name| target.split(['?', '&', ' ']).find_map(|part| part.strip_prefix(name));
                 if target.starts_with("DELETE") {
                     outcomes.push(value("outcome=").unwrap_or("none").to_owned());
-                    return (if value("outcome=").is_some() { 400 } else { 200 }, "{}".into());
+                    return (200, "{}".into());
                 }
                 if term == AWAY {
                     return (503, json!({"error": "away"}).to_string());
@@ -277,8 +276,8 @@ fn the_sidecar_learns_how_the_leaders_work_has_ended(language: &Language) -> Res
     play("lead d", SHORT, "d starts", 1)?;
     play("", AWAY, "d is told", 1)?;
     play("fail d", 5, "d threw", 1)?;
-    ensure!(outcomes.join(" ") == "none cancelled none none failed none failed none failed none", "{outcomes:?}");
-    for (warning, times) in [("after it had to stop", 2), ("so the call ends", 2), ("does not know outcome", 1)] {
+    ensure!(outcomes.join(" ") == "none cancelled none failed failed failed", "{outcomes:?}");
+    for (warning, times) in [("after it had to stop", 2), ("so the call ends", 2)] {
         ensure!(caller.count(warning)? == times, "{warning}: {}", caller.printed()?);
     }
     Ok(())

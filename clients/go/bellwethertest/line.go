@@ -117,7 +117,7 @@ func (l *line) reply(wanted right, query url.Values) (int, fields) {
 		for index := range shards {
 			shards[index] = fields{"index": index, "term": s.term}
 		}
-		body["shards"] = shards
+		body["shards"], body["stopping"] = shards, []fields{}
 	}
 	return http.StatusOK, body
 }
@@ -132,7 +132,9 @@ func (l *line) refusal(wanted right, query url.Values) (int, fields) {
 		return http.StatusServiceUnavailable, fields{"term": 0, "version": "0", "owner": query.Get("owner")}
 	case wanted.route == "shards":
 		validity, _ := time.ParseDuration(query.Get("valid_for"))
-		return http.StatusOK, fields{"shards": []fields{}, "version": "0", "valid_for_ms": validity.Milliseconds()}
+		return http.StatusOK, fields{
+			"shards": []fields{}, "stopping": []fields{}, "version": "0", "valid_for_ms": validity.Milliseconds(),
+		}
 	case query.Has("term"):
 		return http.StatusPreconditionFailed, fields{"error": why}
 	default:

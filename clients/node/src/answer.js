@@ -41,7 +41,7 @@ export class Answer {
 
   tooOld() {
     return new SettingError(
-      `${this.address} does not know this request, which needs Bellwether 0.3.0 or newer; ` +
+      `${this.address} does not know this request, which needs Bellwether 0.6.0 or newer; ` +
         "update the sidecar, or set BELLWETHER_API to its --http",
     );
   }
@@ -84,11 +84,10 @@ export class Answer {
   }
 
   /**
-   * The same for the shards that must move, each with its own validity. An old sidecar has no such list.
+   * The same for the shards that must move, each with its own validity.
    * @param {number} of
    */
   stopping(of) {
-    if (this.body.stopping === undefined) return undefined;
     return this.#list("stopping", of, (entry) => ({
       ...this.fence(entry),
       validFor: this.number("valid_for_ms", undefined, entry),

@@ -15,22 +15,6 @@ export const WARN_EVERY = 60_000;
 export const LONG_POLL = 30_000;
 /** Several retries fit into an answer of one second, and cost the sidecar nothing. */
 export const RETRY = 100;
-/** The parameters that older sidecars refuse, and what is missing without them. Those of one entry came together. */
-const NEWER_PARAMETERS = [
-  { route: "/leader", names: ["outcome"], effect: "no other replica takes over when the leader's work fails" },
-  { route: "/leader", names: ["stop_within"], effect: "a planned stop does not wait for the leader's work" },
-  { route: "/once", names: ["retry_failed"], effect: "a failed run is not repeated" },
-  { route: "/once", names: ["command_hash"], effect: "it cannot warn if two functions share a job's name" },
-  {
-    route: "/shards",
-    names: ["stop_within", "busy", "leaving", "failing"],
-    effect: "a shard that must move waits only for its last answer, and no alert shows shards that fail",
-  },
-  // The application loses nothing, so nobody is warned.
-  { route: "/locks", names: ["pid", "program"], effect: "" },
-];
-/** Those of them that this process has warned of. */
-const refusedParameters = new Set();
 
 /**
  * What all calls of one Sidecar object share.
@@ -117,30 +101,6 @@ export class Call {
   }
 
   /**
-   * Asks again without each parameter that the sidecar is too old for. It does not remember them, because the sidecar
-   * may be upgraded at any time.
-   * @param {import("./connection.js").Request} request
-   * @param {number} timeout
-   * @param {AbortSignal} [signal]
-   * @returns {Promise<import("./answer.js").Answer>}
-   */
-  async #send(request, timeout, signal) {
-    const answer = await this.#transport.send(request, timeout, signal);
-    const [, name = ""] = (answer.status === 400 && /^"(\w+)" is not a parameter/.exec(`${answer.body.error}`)) || [];
-    const newer = NEWER_PARAMETERS.find(({ route, names }) => request.path.startsWith(route) && names.includes(name));
-    if (!newer || request.query[name] === undefined) return answer;
-    if (newer.effect && !refusedParameters.has(newer)) {
-      refusedParameters.add(newer);
-      this.warn(`the sidecar at ${answer.address} does not know ${newer.names[0]}, so ${newer.effect}; upgrade it`);
-    }
-    const query = { ...request.query };
-    // Without its exceptions, `stopped` would release shards whose work still runs.
-    if (query.busy !== undefined) delete query.stopped;
-    for (const name of newer.names) delete query[name];
-    return this.#send({ ...request, query }, timeout, signal);
-  }
-
-  /**
    * @param {import("./connection.js").Request} request
    * @param {number[]} statuses What the caller expects.
    * @param {AbortSignal | undefined} signal
@@ -149,7 +109,7 @@ export class Call {
   async ask(request, statuses, signal) {
     const wait = request.wait ?? 0;
     const due = now() + wait;
-    const answer = await this.#send(request, wait + TIMEOUT, signal).catch((error) => {
+    const answer = await this.#transport.send(request, wait + TIMEOUT, signal).catch((error) => {
       signal?.throwIfAborted();
       if (error instanceof SettingError) throw error;
       // If a name has several addresses, the error has only a code.
@@ -224,7 +184,7 @@ export class Call {
    * @returns {Promise<boolean>} Whether the sidecar has taken note.
    */
   async giveBack(request) {
-    const send = () => this.#send(request, GIVE_BACK_TIMEOUT);
+    const send = () => this.#transport.send(request, GIVE_BACK_TIMEOUT);
     const answer = await send()
       .catch(send)
       .catch(() => undefined);

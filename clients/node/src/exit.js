@@ -54,5 +54,5 @@ function report(call) {
   if (status[0] === WAITING || status[0] === NO_RESPONSE) {
     call.warn(`the report of the exit to ${call.api} has timed out, so ${effect}; run bellwether resign`);
   }
-  if (status[0] === BAD_REQUEST) call.warn(`the sidecar at ${call.api} does not know exited, so ${effect}; upgrade it`);
+  if (status[0] === BAD_REQUEST) call.warn(`the sidecar at ${call.api} refuses the report, so ${effect}`);
 }

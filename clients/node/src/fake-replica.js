@@ -200,7 +200,7 @@ export class FakeReplica {
     if (route === "leader") return { status: seat ? 200 : 503, body: { ...body, leading: !!seat, owner: query.owner } };
     if (route === "shards") {
       const shards = Array.from({ length: seat?.of ?? 0 }, (_, index) => ({ index, term }));
-      return { status: 200, body: { ...body, shards } };
+      return { status: 200, body: { ...body, shards, stopping: [] } };
     }
     if (seat) return { status: 200, body: { ...body, index: seat.index } };
     return { status: query.term === undefined ? 409 : 412, body: { holder: this.#holder(question) } };

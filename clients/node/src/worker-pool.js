@@ -180,7 +180,7 @@ export class WorkerPool {
   /**
    * @param {Map<number, import("./answer.js").Fence>} fences All that an answer lists under `shards`.
    * @param {import("./hold.js").Grant} grant
-   * @param {Map<number, import("./answer.js").Fence & { validFor: number }>} [stopping] An old sidecar does not say.
+   * @param {Map<number, import("./answer.js").Fence & { validFor: number }>} stopping
    */
   accept(fences, grant, stopping) {
     this.#grant = grant;
@@ -198,12 +198,12 @@ export class WorkerPool {
         continue;
       }
       turn.lifetime.end("the shard moves to another owner");
-      const kept = stopping?.get(index);
+      const kept = stopping.get(index);
       if (kept && isSameTerm(kept, turn.shard.numbers)) {
         turn.deadline = Math.max(turn.deadline, grant.from + kept.validFor);
       }
       // Calls that hang for shards that are gone must not fill the list.
-      if (kept || !stopping || now() < turn.deadline) this.#busy.add(index);
+      if (kept || now() < turn.deadline) this.#busy.add(index);
     }
     if (isWorthStarting(grant)) this.#hasWarned = false;
     for (const [index, fence] of fences) {
@@ -216,7 +216,7 @@ export class WorkerPool {
   }
 
   dropAll() {
-    this.accept(new Map(), { from: 0, validFor: 0, renewAt: 0 });
+    this.accept(new Map(), { from: 0, validFor: 0, renewAt: 0 }, new Map());
   }
 
   /** Work that starts before the next answer ends with the last grant. */

@@ -7,7 +7,6 @@ import { EVERY, givesBack, grant, KINDS, stage, standby, told } from "./stage.js
 const ALL_KINDS = { ...KINDS, shards: (sidecar, work, options) => sidecar.shards("name", { of: 1, ...options }, work) };
 const RETRYING = { ...EVERY, retryFailed: true };
 const fail = () => Promise.reject(new RangeError("its own"));
-const unknown = (name) => [400, { error: `"${name}" is not a parameter of this call; the parameters are owner` }];
 const taken = (fields) => [409, { yours: false, by: "b", error: "b took this run", ...fields }];
 
 test("leadership tells the sidecar how the work has ended", async (t) => {
@@ -25,27 +24,9 @@ test("leadership tells the sidecar how the work has ended", async (t) => {
   assert.deepEqual(outcomes, [undefined, "failed", "cancelled", undefined, undefined]);
 });
 
-test("an old sidecar is asked again without what it does not know, and the process says so once", async (t) => {
-  const { sidecar, requests, warnings } = await stage(t, (request) => {
-    const name = ["outcome", "retry_failed"].find((name) => name in request.query);
-    return name ? unknown(name) : grant(request);
-  });
-  for (let round = 0; round < 2; round++) {
-    await assert.rejects(sidecar.leadership(fail), RangeError);
-    assert.deepEqual([requests.at(-2).query.outcome, Object.keys(requests.at(-1).query)], ["failed", ["owner"]]);
-    assert.equal(await sidecar.once("name", RETRYING, () => "ran")(), "ran");
-  }
-  assert.deepEqual(warnings.join().match(/does not know \w+/g), [
-    "does not know outcome",
-    "does not know retry_failed",
-  ]);
-});
-
-test("any other 400 stays an error", async (t) => {
-  for (const answer of [unknown("ttl"), unknown("retry_failed"), [400, { error: "retry_failed: is wrong" }]]) {
-    const { sidecar } = await stage(t, () => answer);
-    await assert.rejects(sidecar.once("name", RETRYING, assert.fail)(), SettingError);
-  }
+test("a 400 is a wrong setting", async (t) => {
+  const { sidecar } = await stage(t, () => [400, { error: "retry_failed: is wrong" }]);
+  await assert.rejects(sidecar.once("name", RETRYING, assert.fail)(), SettingError);
 });
 
 test("leadership says why it runs work again that has blocked the event loop", async (t) => {

@@ -100,7 +100,7 @@ for (const [kind, call] of Object.entries(KINDS)) {
       [/not HTTP/, undefined],
       [/the reason/, [400, { error: "the reason" }]],
       [/the reason/, [403, { error: "the reason" }]],
-      [/0\.3\.0 or newer/, [404, { error: "nothing" }]],
+      [/0\.6\.0 or newer/, [404, { error: "nothing" }]],
       [/not JSON/, [200, "<html>"]],
       [/no Bellwether sidecar/, [200, "null"]],
       [/no Bellwether sidecar/, [503, {}]],
@@ -126,7 +126,7 @@ for (const [kind, call] of Object.entries(KINDS)) {
 
 test("leadership refuses a sidecar that ignores the owner", async (t) => {
   const { sidecar } = await stage(t, (request) => grant(request, { owner: undefined }));
-  await assert.rejects(sidecar.leadership(assert.fail), /0\.3\.0 or newer/);
+  await assert.rejects(sidecar.leadership(assert.fail), /0\.6\.0 or newer/);
 });
 
 test("leadership outlasts a restart, warns each minute, and does not wait on a short answer", async (t) => {
@@ -203,15 +203,12 @@ test("once repeats its run and slot, adds its own `by`, and gives each report on
   assert.deepEqual(warnings, ["bellwether: job name: it was lost", "bellwether: job name: another schedule"]);
 });
 
-test("each function of a job has its own hash, and an old sidecar gets none", async (t) => {
-  const refusal = [400, { error: '"command_hash" is not a parameter of this call' }];
-  const reply = ({ query }) => (query.command_hash ? refusal : [409, { yours: false }]);
-  const { sidecar, requests, warnings } = await stage(t, reply);
+test("each function of a job has its own hash", async (t) => {
+  const { sidecar, requests } = await stage(t, () => [409, { yours: false }]);
   for (const work of [() => "report", () => "report", () => "cleanup"]) await sidecar.once("name", EVERY, work)();
-  const [first, same, other] = requests.map(({ query }) => query.command_hash).filter(Boolean);
+  const [first, same, other] = requests.map(({ query }) => query.command_hash);
   assert.equal(first, same);
   assert.notEqual(first, other);
-  assert.equal(warnings.length, 1);
 });
 
 test("once skips a run that another start has", async (t) => {

@@ -10,11 +10,11 @@ const REASON = new Error("shutting down");
 /** No hold ends while a test moves the clock by minutes. */
 const LONG = { validFor: 3_600_000 };
 
-/** Text, because JSON.stringify has no 64-bit numbers. Without `stopping` it is the answer of an old sidecar. */
-function listing(version, terms, { epoch = 1, validFor = VALID_FOR, stopping, stopsIn = validFor } = {}) {
+/** Text, because JSON.stringify has no 64-bit numbers. */
+function listing(version, terms, { epoch = 1, validFor = VALID_FOR, stopping = {}, stopsIn = validFor } = {}) {
   const list = (terms, more = "") =>
     Object.entries(terms).map(([index, term]) => `{"index":${index},"term":${term}${more}}`);
-  const lists = `"shards":[${list(terms)}]${stopping ? `,"stopping":[${list(stopping, `,"valid_for_ms":${stopsIn}`)}]` : ""}`;
+  const lists = `"shards":[${list(terms)}],"stopping":[${list(stopping, `,"valid_for_ms":${stopsIn}`)}]`;
   return [200, `{${lists},"epoch":${epoch},"waited_ms":0,"valid_for_ms":${validFor},"version":"${version}"}`];
 }
 
@@ -113,20 +113,6 @@ test("work that returns too late is reported, also if no request came in between
   await interrupted(starts[0].end);
   assert.equal(warnings.length, 1);
   assert.match(warnings[0], /work for shard 0 has not returned in time/);
-});
-
-test("an old sidecar hears of no stop while a shard is busy, and a new one hears everything again", async (t) => {
-  const { answer, interrupted, starts, clock, warnings } = await join(t);
-  const refusal = [400, { error: '"stop_within" is not a parameter of this call; the parameters are owner' }];
-  await answer(listing("v1", { 0: 10 }));
-  // An old sidecar that stops keeps the shard beyond its answers, and does not say so.
-  clock.now = VALID_FOR;
-  assert.equal((await answer(listing("v2", {}, LONG))).busy, "0");
-  assert.deepEqual(Object.keys(await answer(refusal)), ["wait", "owner", "of", "valid_for", "seen"]);
-  assert.equal((await answer(listing("v2", {}, LONG))).busy, "0");
-  await interrupted(starts[0].end);
-  assert.equal((await answer(refusal)).stopped, "v2");
-  assert.equal(warnings.filter((warning) => /upgrade it/.test(warning)).length, 1);
 });
 
 test("the longest list arrives whole, and no request has more indexes than the sidecar takes", async (t) => {

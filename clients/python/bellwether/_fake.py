@@ -110,7 +110,7 @@ class Replica:
         }
         if route == "shards":
             shards = [{"index": index, "term": holder.term} for index in range(int(query["of"]))] if holder else []
-            return 200, {**body, "shards": shards}
+            return 200, {**body, "shards": shards, "stopping": []}
         if holder:
             return 200, {**body, "term": holder.term, "index": holder.index}
         if route == "leader":

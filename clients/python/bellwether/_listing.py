@@ -16,8 +16,8 @@ class Listing(NamedTuple):
 
     terms: dict[int, int]
     grant: Grant
-    # The fence and the validity of each, by its index. An old sidecar does not say.
-    stopping: dict[int, tuple[Fence, float]] | None
+    # The fence and the validity of each, by its index.
+    stopping: dict[int, tuple[Fence, float]]
 
     def fence(self, index: int) -> Fence:
         return self.grant.epoch, self.terms.get(index)
@@ -27,16 +27,12 @@ class Listing(NamedTuple):
 
     def keeps_until(self, index: int, fence: Fence) -> float | None:
         """Until when nobody else gets this shard, if the answer lists this term anywhere."""
-        listed, validity = (self.stopping or {}).get(index) or (self.fence(index), self.grant.validity)
+        listed, validity = self.stopping.get(index) or (self.fence(index), self.grant.validity)
         return self.grant.given + validity if fence == listed else None
-
-    def may_wait_for(self, index: int) -> bool:
-        """Whether the sidecar may wait for this shard to stop, in any term. An old one does so without a word."""
-        return self.stopping is None or index in self.stopping
 
     def renew_at(self) -> float:
         # A very short one is the end of `stop_within`, which no renewal moves.
-        validities = [it for _, it in (self.stopping or {}).values() if it >= SHORTEST_VALIDITY]
+        validities = [it for _, it in self.stopping.values() if it >= SHORTEST_VALIDITY]
         return self.grant.given + min([self.grant.validity, *validities]) * RENEW_AFTER
 
 
@@ -46,10 +42,8 @@ NO_SHARDS = Listing({}, Grant(0, 0, 0, 0, 0), {})
 def read_listing(answer: Answer, of: int) -> Listing:
     epoch, given = answer.field("epoch", int), answer.sent + answer.seconds("waited_ms")
     terms = {_index(it, of): _number(it, "term") for it in answer.field("shards", list)}
-    stopping: dict[int, tuple[Fence, float]] | None = None
-    if "stopping" in answer.body:
-        moving = answer.field("stopping", list)
-        stopping = {_index(it, of): ((epoch, _number(it, "term")), _number(it, "valid_for_ms") / 1000) for it in moving}
+    moving = answer.field("stopping", list)
+    stopping = {_index(it, of): ((epoch, _number(it, "term")), _number(it, "valid_for_ms") / 1000) for it in moving}
     return Listing(terms, Grant(0, epoch, 0, given, answer.seconds("valid_for_ms")), stopping)
 
 

@@ -20,29 +20,7 @@ FIRST_WARNING = 1
 NEXT_WARNING = 60
 
 NO_ANSWER = 0
-TOO_OLD = "is too old or no sidecar: this package needs Bellwether 0.3.0 or newer"
-# By route, the parameters that a released sidecar refuses, and what happens without them.
-# A sidecar knows all of a row, or none.
-NEWER: dict[str, dict[tuple[str, ...], str]] = {
-    "leader": {
-        ("outcome",): "the lead stays on a replica whose work has failed",
-        ("exited",): "no other replica takes over now that this process exits",
-        ("stop_within",): "a planned stop does not wait for the leader's work",
-    },
-    "once": {
-        ("retry_failed",): "a run that has failed is not repeated",
-        ("command_hash",): "it cannot warn if two functions share a job's name",
-    },
-    "shards": {
-        ("stop_within", "busy", "leaving", "failing"): (
-            "a move waits only for valid_for, and status shows no failing shard"
-        ),
-    },
-    # The application loses nothing, so nobody is warned.
-    "locks": {("pid", "program"): ""},
-}
-# The effects that this process has warned of.
-_missed: dict[str, object] = {}
+TOO_OLD = "is too old or no sidecar: this package needs Bellwether 0.6.0 or newer"
 
 
 @dataclass
@@ -109,14 +87,6 @@ class Requests:
         if not isinstance(body, dict):
             raise Foreign
         answer = Answer(status, body, sent, b"\nretry-after:" in head)
-        # Nothing is remembered, because the next request may reach a newer sidecar.
-        for names, effect in NEWER[path.split("/")[1]].items() if status == 400 else ():
-            if any(answer.error.startswith(f'"{name}" is not a parameter') for name in query.keys() & names):
-                if effect and _missed.setdefault(effect, answer) is answer:
-                    warn("%s: %s is too old for %s, so %s; upgrade it", self._label, sidecar, names[0], effect)
-                # Without its exceptions, `stopped` would release shards whose work still runs.
-                dropped = {*names, "stopped"} if "busy" in query else names
-                return self.send(method, path, {key: query[key] for key in query if key not in dropped}, timeout)
         if status in (400, 403):
             raise SettingError(f"{self._label}: {sidecar} refuses: {answer.field('error', str)}")
         if status in (404, 405):

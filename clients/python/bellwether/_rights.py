@@ -152,9 +152,12 @@ class Leader(Right):
             at_exit(self.contact.address.text, self._report_exit)
 
     def _report_exit(self) -> None:
-        # Whatever listens there now is not the sidecar that has kept the lead.
-        with suppress(Foreign, SettingError):
-            self._try_twice("DELETE", self._path, {"owner": self._id, "exited": "true"})
+        try:
+            # Whatever else listens there now is not the sidecar that has kept the lead.
+            with suppress(Foreign):
+                self._try_twice("DELETE", self._path, {"owner": self._id, "exited": "true"})
+        except SettingError as error:
+            warn("%s; no other replica takes over now that this process exits", error)
 
     def take(self) -> Grant:
         self.contact.leaders.append(self._pid)

@@ -78,7 +78,7 @@ class Schedule:
             if not self.is_left_out(turn):
                 turn.hold._end(LEFT_OUT)
             # The shard may have come back in a new term, and its next owner must not meet the old call either.
-            if listing.may_wait_for(index) or now < turn.kept_until:
+            if index in listing.stopping or now < turn.kept_until:
                 self.busy.add(index)
             else:
                 # Calls that hang for shards that are gone must not fill the list.

@@ -16,10 +16,8 @@ from bellwether import Hold
 
 
 def listing(version: str, terms: dict[int, int], stopping: dict[int, int] | None = None, **fields: Any) -> Reply:
-    """Without `stopping` it is the answer of an old sidecar."""
-    if stopping is not None:
-        validity = fields.pop("stopping_for", LONG) * 1000
-        fields["stopping"] = [{"index": at, "term": term, "valid_for_ms": validity} for at, term in stopping.items()]
+    validity = fields.pop("stopping_for", LONG) * 1000
+    fields["stopping"] = [{"index": at, "term": it, "valid_for_ms": validity} for at, it in (stopping or {}).items()]
     return yes(version=version, shards=[{"index": index, "term": term} for index, term in terms.items()], **fields)
 
 

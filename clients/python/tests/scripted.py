@@ -82,7 +82,6 @@ class Case(unittest.TestCase):
         self.patch("bellwether._keeper.TIME_TO_REACT", 10 * LONG)
         self.patch("bellwether._rights.Owner.RETRY", 0.001)
         self.patch("bellwether._rights.Run.RETRY", 0.001)
-        self.patch("bellwether._requests._missed", {})
         handler = mock.Mock(level=0, handle=self._keep_record)
         patcher = mock.patch.object(logging.getLogger("bellwether"), "handlers", [handler])
         patcher.start()

@@ -317,14 +317,13 @@ class Jobs(Case):
         self.assertEqual(end, {"run": first["run"], "by": "a", "exit_code": "0"})
         self.assertEqual(self.warnings.count("job 'report': a run was lost"), 1)
 
-    def test_each_function_has_its_own_hash_and_an_old_sidecar_gets_none(self) -> None:
-        self.script = [(400, {"error": '"command_hash" is not a parameter of this call'}), TAKEN] * 3
+    def test_each_function_has_its_own_hash(self) -> None:
+        self.script = [TAKEN] * 3
         for work in (print, print, dir):
             self.run_job(work)
-        first, same, other = (request.query["command_hash"] for request in self.requests[::2])
+        first, same, other = (request.query["command_hash"] for request in self.requests)
         self.assertEqual(first, same)
         self.assertNotEqual(first, other)
-        self.assertEqual(sum("share a job's name" in warning for warning in self.warnings), 1)
 
     def test_a_skipped_run_returns_none_and_reports_no_end(self) -> None:
         self.script = [TAKEN]
@@ -431,20 +430,3 @@ class Stops(Case):
         with ThreadPoolExecutor() as executor:
             call = executor.submit(self.sidecar.lock("a")(lambda: timeouts.get(timeout=PATIENCE)))
         self.assertEqual(call.result(), math.inf)
-
-
-class OldSidecars(Case):
-    def test_a_parameter_that_is_too_new_is_left_out_with_one_warning(self) -> None:
-        def unknown(name: str) -> Reply:
-            return 400, {"error": f'"{name}" is not a parameter of this call; the parameters are owner'}
-
-        for _ in range(2):
-            self.script, self.endings = [yes()], [unknown("outcome")]
-            with self.assertRaises(KeyboardInterrupt), self.sidecar.leadership():
-                raise KeyboardInterrupt
-        self.assertEqual(self.outcomes(), ["cancelled", None] * 2)
-        job: Any = self.sidecar.once("a", every=60, ttl=LONG, retry_failed=True)(lambda: "done")
-        self.script = [unknown("retry_failed"), yes(), unknown("retry_failed"), (400, {"error": "every: is wrong"})]
-        self.assertEqual(job(), "done")
-        self.assertEqual(["too old" in warning for warning in self.warnings], [True, True])
-        self.assertRaisesRegex(bellwether.SettingError, "every: is wrong", job)

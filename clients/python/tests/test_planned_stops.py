@@ -5,7 +5,6 @@ import asyncio
 from scripted import LONG, PATIENCE, Case, Reply, yes
 
 STOPPING: Reply = 503, {"leading": False, "version": "v2", "waited_ms": 0, "stopping_for_ms": 3 * LONG * 1000}
-UNKNOWN: Reply = 400, {"error": '"stop_within" is not a parameter of this call'}
 # Several times as long as the package needs to cancel a task.
 MOMENT = 0.15
 
@@ -21,15 +20,6 @@ class PlannedStops(Case):
             self.assertEqual((hold.remaining(), self.given_back()), (0, []))
         self.assertEqual([it.query.get("stop_within") for it in self.requests], [None, *["30000ms"] * 3, None])
         self.assertEqual(self.warnings, [])
-
-    def test_an_old_sidecar_is_asked_again_without_the_parameter(self) -> None:
-        self.script = [yes(), UNKNOWN, yes(), UNKNOWN]
-        with self.sidecar.leadership() as hold:
-            self.silence()
-            self.assertTrue(hold.valid())
-            self.assertNotIn("stop_within", self.requests[-1].query)
-        (warning,) = self.warnings
-        self.assertIn("a planned stop does not wait", warning)
 
     def test_the_clean_up_of_a_cancelled_task_may_outlast_the_last_200(self) -> None:
         self.assertEqual(self.clean_up(takes=MOMENT, limit=10 * LONG), ["cleaned up"])

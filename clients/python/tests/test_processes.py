@@ -56,7 +56,7 @@ class Processes(Programs):
         self.assertEqual([request.path for request in self.given_back()], ["/locks/a"])
 
     def test_an_exit_on_sigterm_stops_the_work_of_each_shard_and_leaves(self) -> None:
-        self.script = [yes(shards=[{"index": 0, "term": 10}])]
+        self.script = [yes(shards=[{"index": 0, "term": 10}], stopping=[])]
         program = """
             signal.signal(signal.SIGTERM, lambda *_: sys.exit())
 

@@ -133,7 +133,7 @@ class Addresses(Case):
     def test_refusals_and_other_servers_are_setting_errors(self) -> None:
         replies: list[tuple[Any, str]] = [
             ((403, {"error": "only from this machine"}), "only from this machine"),
-            ((404, {}), "0.3.0 or newer"),
+            ((404, {}), "0.6.0 or newer"),
             ((200, {"hello": 1}), "no sidecar"),
             ((503, {"hello": 1}), "no sidecar"),
             ((302, {}), "no sidecar"),
@@ -153,7 +153,7 @@ class Addresses(Case):
     def test_a_sidecar_that_ignores_the_owner_is_too_old(self) -> None:
         for reply in (yes(owner=None), (503, {"leading": False, "version": "v0", "owner": None})):
             self.script = [reply]
-            self.assertRaisesRegex(SettingError, "0.3.0 or newer", self.sidecar.leadership()(self.fail))
+            self.assertRaisesRegex(SettingError, "0.6.0 or newer", self.sidecar.leadership()(self.fail))
 
     def test_an_answer_that_is_cut_off_is_an_outage(self) -> None:
         whole = b'HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n{"term": 1}'

@@ -1,18 +1,14 @@
-"""Shards whose work is slow to stop: in a move, at the end of the call, and with an old sidecar."""
+"""Shards whose work is slow to stop: in a move, and at the end of the call."""
 
 import asyncio
 
 from member import Member, listing
-from scripted import LONG, PATIENCE, Reply
+from scripted import LONG, PATIENCE
 
 import bellwether
 
-NEWER = ["stop_within", "busy", "leaving", "failing"]
+REPORTS = ["stop_within", "busy", "leaving", "failing"]
 LATE = "work for shard 0 has not returned in time.*raise stop_within"
-
-
-def unknown(name: str) -> Reply:
-    return 400, {"error": f'"{name}" is not a parameter of this call; the parameters are owner'}
 
 
 class Moves(Member):
@@ -97,13 +93,13 @@ class Moves(Member):
         self.stop.set()
         self.assertTrue(hangs.wait(PATIENCE) and returns.wait(PATIENCE))
         query = self.answer(listing("v1", {0: 10, 1: 11}, {}))
-        self.assertEqual([query.get(name) for name in NEWER], ["3600000ms", None, "true", None])
+        self.assertEqual([query.get(name) for name in REPORTS], ["3600000ms", None, "true", None])
         self.may_return[returns].set()
         kept = listing("v2", {}, {0: 10, 1: 11})
         self.until(lambda: self.answer(kept)["busy"] == "0")
         self.assertEqual(self.warnings, [])
         self.skipped += LONG / 2
-        self.assertEqual([self.answer(kept).get(name) for name in NEWER], ["3600000ms", "0", "true", "0"])
+        self.assertEqual([self.answer(kept).get(name) for name in REPORTS], ["3600000ms", "0", "true", "0"])
         self.assert_warned("work for shard 0 has not returned within stop_within")
         self.assertEqual(self.given_back(), [])
 
@@ -149,35 +145,3 @@ class News(Member):
         self.script = [listing("v1", {3: 10}, {})]
         self.join(lambda: 1 / 0)
         self.until(lambda: self.requests and self.is_told(failing="3"))
-
-
-class OldSidecars(Member):
-    def test_a_request_that_loses_busy_loses_stopped_too_and_one_warning_says_so(self) -> None:
-        self.join()
-        self.answer(listing("v1", {0: 10}, {}))
-        (hold,) = self.started()
-        for name in NEWER[:2]:
-            self.assertEqual(self.answer(listing("v2", {}))["busy"], "0")
-            self.assertFalse(self.answer(unknown(name)).keys() & {"stopped", *NEWER})
-        self.may_return[hold].set()
-        self.until(lambda: "busy" not in self.answer(listing("v2", {})))
-        query = self.answer(unknown("stop_within"))
-        self.assertEqual((query["stopped"], query.keys() & NEWER), ("v2", set()))
-        self.assert_warned("too old for stop_within")
-
-    def test_a_shard_that_has_come_back_to_a_call_that_hangs_is_not_said_to_have_stopped(self) -> None:
-        self.join()
-        self.answer(listing("v1", {0: 10}))
-        self.started()
-        self.skipped += LONG
-        for _ in range(2):
-            self.answer(listing("v2", {0: 12}))
-        self.assert_stays_busy(listing("v3", {}), "0")
-
-    def test_a_sidecar_that_drains_is_never_told_that_running_work_has_stopped(self) -> None:
-        self.join()
-        self.answer(listing("v1", {0: 10}))
-        self.started()
-        for _ in range(3):
-            self.assert_stays_busy(listing("v2", {}), "0")
-            self.skipped += LONG

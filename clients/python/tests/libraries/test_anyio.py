@@ -25,7 +25,7 @@ class Scopes(Case):
         cleaned: list[int] = []
         sidecar = self.sidecar
         for decorate in (sidecar.leadership(), sidecar.lock("a"), sidecar.once("a", every=60), sidecar.shards("a", 1)):
-            self.script = [yes(shards=[{"index": 0, "term": 1}])]
+            self.script = [yes(shards=[{"index": 0, "term": 1}], stopping=[])]
             self.assertTrue(anyio.run(cancel, decorate(work)))
         self.assertEqual((cleaned, self.outcomes()[0]), ([0, 1, 2, 3], "cancelled"))
 

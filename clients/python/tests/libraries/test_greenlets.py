@@ -40,9 +40,8 @@ PROGRAM = """
 
 def due(validity: int, version: str) -> Reply:
     """A yes whose renewal is due at once."""
-    return yes(
-        valid_for_ms=validity * 1000, waited_ms=-validity * 250, version=version, shards=[{"index": 0, "term": 7}]
-    )
+    times = {"valid_for_ms": validity * 1000, "waited_ms": -validity * 250}
+    return yes(version=version, shards=[{"index": 0, "term": 7}], stopping=[], **times)
 
 
 class Greenlets(Programs):
@@ -56,7 +55,7 @@ class Greenlets(Programs):
         process.stdin.flush()
 
     def play(self, process: subprocess.Popen[str]) -> None:
-        for refusal in (STANDBY, OVER, yes(version="v3", shards=[])):
+        for refusal in (STANDBY, OVER, yes(version="v3", shards=[], stopping=[])):
             answer = self.silence()
             self.expect(process, "others run")
             answer(due(LONG, "v1"))
@@ -79,7 +78,7 @@ class Greenlets(Programs):
 
     def test_a_timeout_is_a_failure_and_a_kill_is_a_stop(self) -> None:
         def first_only() -> Reply:
-            return None if "seen" in self.requests[-1].query else yes(shards=[{"index": 0, "term": 7}])
+            return None if "seen" in self.requests[-1].query else yes(shards=[{"index": 0, "term": 7}], stopping=[])
 
         program = """
             import greenlet, logging

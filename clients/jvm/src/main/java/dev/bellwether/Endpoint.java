@@ -86,7 +86,7 @@ final class Endpoint {
     }
 
     Setting notASidecar(String why) {
-        return new Setting("the response of " + this + " is not that of Bellwether 0.3.0 or newer: " + why
+        return new Setting("the response of " + this + " is not that of Bellwether 0.6.0 or newer: " + why
                 + "; set BELLWETHER_API to the sidecar's --http, or upgrade the sidecar");
     }
 

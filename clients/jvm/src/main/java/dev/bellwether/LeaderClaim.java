@@ -184,8 +184,10 @@ final class LeaderClaim extends Claim {
     private void delete(Map<String, String> query) throws InterruptedException {
         try {
             requests.send("DELETE /leader", query, RELEASE_TIMEOUT, it -> it.status() < 300);
-        } catch (IOException | Setting failure) {
+        } catch (IOException failure) {
             log.debug("the release has failed, so the last response has to expire: " + failure);
+        } catch (Setting refusal) {
+            log.warn("another replica may not take over, because " + refusal.getMessage());
         }
     }
 

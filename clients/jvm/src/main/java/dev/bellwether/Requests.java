@@ -5,10 +5,7 @@ import dev.bellwether.BellwetherException.Unavailable;
 import java.io.IOException;
 import java.net.SocketTimeoutException;
 import java.time.Duration;
-import java.util.HashMap;
 import java.util.Map;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Predicate;
 
 /** The requests of one call: which failures are worth a retry, for how long, and when they are logged. */
@@ -19,23 +16,6 @@ final class Requests {
     private static final Duration WARN_AFTER = Duration.ofSeconds(1);
     /** An outage stays visible in a log without filling it. */
     private static final Duration WARN_EVERY = Duration.ofMinutes(1);
-
-    /** The parameters that older sidecars refuse, and what is missing without them. */
-    private static final Map<String, String> NEWER_PARAMETERS = Map.of(
-            "outcome",
-            "no other replica takes over when the leader's work fails",
-            "exited",
-            "no other replica takes over now that this process exits",
-            "stop_within",
-            "a planned stop does not wait for the leader's work",
-            "failing",
-            "no alert fires while the leader's work fails",
-            "command_hash",
-            "it cannot warn if two jobs share a name",
-            "retry_failed",
-            "a failed run is not repeated");
-
-    private static final Set<String> REPORTED_PARAMETERS = ConcurrentHashMap.newKeySet();
 
     interface Attempt<T> {
         T run() throws IOException, InterruptedException;
@@ -62,18 +42,6 @@ final class Requests {
             return response;
         }
         String error = response.text("error");
-        for (String name : NEWER_PARAMETERS.keySet()) {
-            // The next request has the parameter again, because the sidecar may be upgraded at any time.
-            if (query.containsKey(name) && error.startsWith('"' + name + "\" is not a parameter")) {
-                if (REPORTED_PARAMETERS.add(name)) {
-                    log.warn("the sidecar does not know " + name + ", so " + NEWER_PARAMETERS.get(name)
-                            + "; upgrade it");
-                }
-                var older = new HashMap<>(query);
-                older.remove(name);
-                return send(route, older, timeout, isExpected);
-            }
-        }
         if (!error.isEmpty() && response.status() >= 500) {
             endpoint.hasResponded = true;
             throw new IOException(error);

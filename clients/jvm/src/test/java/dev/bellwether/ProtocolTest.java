@@ -64,7 +64,7 @@ class ProtocolTest {
                 http(200, "{'version':'1','term':1,'valid_for_ms':60000}"))) {
             try (var server = new ScriptedSidecar(request -> response)) {
                 assertThatThrownBy(() -> server.client().lead(NEVER)).isInstanceOf(Setting.class);
-                assertThatThrownBy(() -> server.client().once(JOB, NEVER)).hasMessageContaining("0.3.0 or newer");
+                assertThatThrownBy(() -> server.client().once(JOB, NEVER)).hasMessageContaining("0.6.0 or newer");
             }
         }
     }
