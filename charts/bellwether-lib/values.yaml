@@ -156,12 +156,8 @@ timings:
   # The sidecar waits for its earlier 200 responses to expire, and for the application to stop. With `exec.container`, the default is
   # the pod's grace period minus 5 seconds (minus 10 with `leaderPort.enabled`), and the program is killed 2 seconds before the end.
   drainTimeout: ""
-  # -- Not a setting, so leave it as it is. Older templates in the same umbrella chart refuse this text, and show it in their error
-  # Helm keeps one template of each name for all subcharts. If it keeps the older ones, no code of this version runs. The keys of
-  # `timings` are the only unknown values that every older version checks.
-  versionGuard: >-
-    TWO VERSIONS OF BELLWETHER. Helm renders this chart with the templates of an older bellwether-lib from another subchart.
-    Use one version of bellwether and bellwether-lib in all subcharts. Do not change this value, and ignore the rest of this line
+  # -- Has no effect. It is accepted because `helm upgrade --reuse-values` carries it over from 0.6.0
+  versionGuard: ""
 
 # The standbys connect to the leader's pod, and the leader pings its deputy.
 heartbeat:
@@ -344,8 +340,7 @@ rbac:
   # These are get, list, watch, update and delete on every Lease in the namespace: docs/kubernetes-rights.md#named-locks. The admission
   # policy limits writes and deletions to the Leases of this election. With other stores, no RBAC permissions are needed.
   locks: false
-  # -- Also allow events in the API group `events.k8s.io`, which only images of 0.4.0 or older need: `true`, `false` or `auto`
-  # The built-in role `admin` may not grant this. `auto` grants it if `admissionPolicy.enabled` is true, or if the installed Role has it.
+  # -- Has no effect. It is accepted because `helm upgrade --reuse-values` carries it over from 0.6.0
   eventsApiGroup: auto
   # -- Other service accounts in this namespace to bind to the sidecar's Role. The account `default` is not allowed
   # Use this for workloads that this release does not create.
@@ -389,7 +384,7 @@ leaderPort:
   service: true
   # -- With `leaderPort.enabled`, step down as soon as the pod starts terminating, so that connections reach the next leader sooner
   # `/leader` then returns 503 while the application shuts down. If false, a native sidecar leads until the application has exited. A
-  # classic sidecar always steps down at once. An image older than 0.3.0 does not step down early, and causes a FailedPreStopHook event.
+  # classic sidecar always steps down at once.
   resignOnStop: true
 
 service:

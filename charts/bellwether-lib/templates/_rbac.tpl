@@ -70,7 +70,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, patch]
-  - apiGroups: [""{{ if include "bellwether.grantsEventsApiGroup" . }}, events.k8s.io{{ end }}]
+  - apiGroups: [""]
     resources: [events]
     verbs: [create]
   {{- else if regexMatch "^pod([?]|$)" (include "bellwether.appHealthTarget" .) }}
@@ -79,23 +79,6 @@ rules:
     resources: [pods]
     verbs: [get, list, watch]
   {{- end }}
-{{- end -}}
-{{- end }}
-
-{{/*
-Not empty if the Role also allows events in events.k8s.io, the only group that older sidecars use. The built-in role `admin` may not grant
-that. Whoever installs admission policies is a cluster administrator, and whoever wrote the present Role could grant what it has.
-*/}}
-{{- define "bellwether.grantsEventsApiGroup" -}}
-{{- $chosen := .config.rbac.eventsApiGroup -}}
-{{- if kindIs "bool" $chosen -}}
-  {{- ternary "true" "" $chosen -}}
-{{- else if .config.admissionPolicy.enabled -}}
-  true
-{{- else -}}
-  {{- range (lookup "rbac.authorization.k8s.io/v1" "Role" .root.Release.Namespace (include "bellwether.roleName" .)).rules -}}
-    {{- if has "events.k8s.io" .apiGroups }}true{{ end -}}
-  {{- end -}}
 {{- end -}}
 {{- end }}
 

@@ -1,7 +1,7 @@
 {{/*
 Helm keeps one template of each name for all subcharts, so these templates may render a chart that depends on another version. They can
-render the values of an older version, but would give a newer version's chart an old image. Versions that lack this check refuse the
-value timings.versionGuard instead. Takes a list of the arguments and the settings.
+render the values of an older version, but would give a newer version's chart an old image.
+Takes a list of the arguments and the settings.
 */}}
 {{- define "bellwether.versionFaults" -}}
 {{- $root := (first .).root -}}

@@ -22,9 +22,6 @@ kind of an object of `v1` that has the name.
 */}}
 {{- define "bellwether.app.derivedName" -}}
 {{- $root := index . 0 -}}
-{{- if lt (len .) 3 -}}
-  {{- fail "Helm renders an old bellwether chart with the templates of a newer one from another subchart: use one version of bellwether and bellwether-lib in all subcharts" -}}
-{{- end -}}
 {{- $kind := index . 2 -}}
 {{- $full := include "bellwether.app.fullname" $root -}}
 {{- $name := include "bellwether.app.withSuffix" (list $full (index . 1)) -}}

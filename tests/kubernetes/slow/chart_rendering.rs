@@ -54,7 +54,7 @@ fn the_containers_that_count_become_an_option_of_the_health_check() -> Result<()
 #[test]
 fn the_sidecar_gets_the_documented_rights_and_no_others() -> Result<()> {
     let pods = json!({"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list", "watch", "patch"]});
-    let events = json!({"apiGroups": ["", "events.k8s.io"], "resources": ["events"], "verbs": ["create"]});
+    let events = json!({"apiGroups": [""], "resources": ["events"], "verbs": ["create"]});
     let create = json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["create"]});
     let lock = json!({
         "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": ["demo-bellwether"],

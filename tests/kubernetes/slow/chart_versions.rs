@@ -60,8 +60,8 @@ fn later_version(helm: &Helm) -> Result<TempDir> {
 
 #[test]
 fn this_chart_takes_the_values_of_a_released_one_and_beside_it_gets_its_own_sidecar_or_names_the_cause() -> Result<()> {
-    // 0.3.0 has no deputy, the templates of 0.4.0 do not check the version, and those of 0.5.0 and 0.6.0 do.
-    for (major, commit) in [(3, "40be6a8"), (4, "055d90e"), (4, "4625874"), (4, "4c098b97")] {
+    let commit = "4c098b97";
+    for major in [3, 4] {
         let (helm, folder) = (Helm::new(major, ApiServer::shared()?)?, TempDir::new()?);
         if helm.shell(&format!("git cat-file -e {commit}")).is_err() {
             return skip(released::MISSING);

@@ -19,15 +19,12 @@ const KUSTOMIZE: &str = "Kustomize";
 const PLAIN: &str = "the plain manifests";
 
 /// The route, the start of the facts in which it differs from the application chart, and why.
-const DIFFERENCES: [(&str, &str, &str); 6] = [
+const DIFFERENCES: [(&str, &str, &str); 4] = [
     (KUSTOMIZE, "BELLWETHER_LOG_", "The charts repeat the program's defaults, because they have values for them."),
     (KUSTOMIZE, "BELLWETHER_LABEL_", "The charts repeat the program's defaults, which their Service selects."),
     (KUSTOMIZE, "BELLWETHER_ELECTION_LABEL_KEY", "The charts repeat the program's default, which their policy names."),
     (KUSTOMIZE, "BELLWETHER_TERM_ANNOTATION_KEY", "The charts repeat the program's default, which their policy names."),
-    (KUSTOMIZE, "may create events.k8s.io", EVENTS),
-    (PLAIN, "may create events.k8s.io", EVENTS),
 ];
-const EVENTS: &str = "The sidecar needs only the core group, and the role admin may not grant this one.";
 /// The starts of the settings that only name the store, the election or the pod.
 const NAMES: [&str; 7] =
     ["ETCD_", "LEASE_NAME", "NAMESPACE", "POD_NAMESPACE", "POD_ELECTION", "POD_REVISION", "TRIAL_ETCD"];

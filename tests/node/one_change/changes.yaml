@@ -68,7 +68,6 @@
     serviceAccount.name: [renamed]
     serviceAccount.annotations: [{team: shop}]
     rbac.create: [false]
-    rbac.eventsApiGroup: [false]
     rbac.serviceAccounts: [[other]]
     admissionPolicy.enabled: [false]
     admissionPolicy.allowedKeys: [[team]]

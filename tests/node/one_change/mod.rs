@@ -20,8 +20,16 @@ mod soak;
 mod stores;
 
 /// The values that changes.yaml lacks. All but the last leave the replicas as they are. Observers are not meant to lead.
-const NOT_CHANGED: [&str; 7] =
-    ["metrics", "service", "podDisruptionBudget", "test", "timings.versionGuard", "etcd.trial", "election.neverLead"];
+const NOT_CHANGED: [&str; 8] = [
+    "metrics",
+    "service",
+    "podDisruptionBudget",
+    "test",
+    "timings.versionGuard",
+    "rbac.eventsApiGroup",
+    "etcd.trial",
+    "election.neverLead",
+];
 
 #[derive(Deserialize)]
 struct Entry {

@@ -7,20 +7,6 @@ use super::{Release, refusal, with_helm};
 
 const ONE_VALUE: &str = "--set=admissionPolicy.enabled=false";
 
-#[test]
-fn the_role_keeps_the_rule_that_older_sidecars_need_until_it_is_turned_off() -> Result<()> {
-    let release = Release::new(4)?;
-    let role = format!("/apis/rbac.authorization.k8s.io/v1/namespaces/{}/roles", release.namespace);
-    let has_rule = || anyhow::Ok(release.admin.get(&role)?.ok()?.to_string().contains("events.k8s.io"));
-    release.put("install", &[])?;
-    release.put("upgrade", &[ONE_VALUE])?;
-    ensure!(has_rule()?);
-    release.helm.act_as_namespace_admin(ApiServer::shared()?, &release.namespace)?;
-    release.put("upgrade", &[ONE_VALUE, "--set=rbac.eventsApiGroup=false"])?;
-    ensure!(!has_rule()?);
-    Ok(())
-}
-
 mod slow {
     use super::*;
 
