@@ -38,3 +38,6 @@ mod random;
 mod resolver;
 mod rotation;
 mod strangers;
+
+#[cfg(test)]
+mod samples;

@@ -144,7 +144,7 @@ pub(super) async fn sees_other_candidates(session: &Session, lock: &LockKeyName)
 }
 
 /// `None` for an announcement, for another version and for invalid values.
-pub(super) fn parse_reset_mark(value: &[u8]) -> Option<Epoch> {
+pub(crate) fn parse_reset_mark(value: &[u8]) -> Option<Epoch> {
     let json: ResetMarkJson = serde_json::from_slice(value).ok()?;
     (json.version == RESET_MARK_VERSION).then_some(Epoch(json.reset_in_epoch))
 }

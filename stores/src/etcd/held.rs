@@ -160,10 +160,14 @@ fn found_key(response: &TxnResponse, name: &str) -> Option<KeyValue> {
 }
 
 fn parse(kv: &KeyValue) -> Option<HeldKey> {
-    let json: HeldJson = serde_json::from_slice(kv.value()).ok()?;
     Some(HeldKey {
         lease: (kv.lease() != 0).then(|| LeaseId(kv.lease())),
         create_revision: Revision(kv.create_revision()),
-        ttl: Duration::from_millis(json.lease_ms).min(LEASE_TTL_MAX),
+        ttl: parse_held_ttl(kv.value())?,
     })
+}
+
+pub(crate) fn parse_held_ttl(value: &[u8]) -> Option<Duration> {
+    let json: HeldJson = serde_json::from_slice(value).ok()?;
+    Some(Duration::from_millis(json.lease_ms).min(LEASE_TTL_MAX))
 }

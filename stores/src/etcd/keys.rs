@@ -185,12 +185,16 @@ pub(super) fn announcement_json(
 
 /// The lock key that an announcement describes, and the successor that it names. `None` for another version and for invalid values.
 pub(super) fn parse_announcement(kv: &KeyValue) -> Option<(LockKey, Option<Identity>)> {
-    let json: AnnouncementJson = serde_json::from_slice(kv.value()).ok()?;
+    read_announcement(kv.value(), lease_of(kv))
+}
+
+pub(crate) fn read_announcement(value: &[u8], lease: Option<LeaseId>) -> Option<(LockKey, Option<Identity>)> {
+    let json: AnnouncementJson = serde_json::from_slice(value).ok()?;
     ([RECORD_VERSION, MOVED_ANNOUNCEMENT_VERSION].contains(&json.version) && json.token > 0).then_some(())?;
     let token = Revision(json.token);
     let lock = LockKey {
         holder: Identity::new(&json.identity),
-        lease: lease_of(kv),
+        lease,
         create_revision: token,
         mod_revision: json.moved_at.map_or(token, Revision),
     };
@@ -249,7 +253,7 @@ pub(super) fn candidate_record_json(record: &CandidateRecord) -> Vec<u8> {
 }
 
 /// `None` for another version and for invalid values: a value from another program must never stop an election.
-fn parse_record(value: &[u8]) -> Option<CandidateRecord> {
+pub(crate) fn parse_record(value: &[u8]) -> Option<CandidateRecord> {
     let json: CandidateRecordJson = serde_json::from_slice(value).ok()?;
     (json.version == RECORD_VERSION).then_some(())?;
     Some(CandidateRecord {
@@ -350,32 +354,6 @@ mod tests {
         ] {
             assert_eq!(parse_record(value.as_bytes()), None, "{value}");
         }
-    }
-
-    /// The record as older programs read it. They do not know pod revisions.
-    #[derive(Deserialize)]
-    struct WithoutRevision {
-        version: u32,
-        epoch: u64,
-        registered_at: Timestamp,
-        #[serde(default)]
-        leading_since: Option<Timestamp>,
-        #[serde(default)]
-        nonce: Option<String>,
-    }
-
-    #[test]
-    fn a_record_without_a_revision_is_read_and_one_with_it_can_be_read_without() {
-        let old =
-            br#"{"version":1,"epoch":3,"registered_at":"2023-11-14T22:13:20.123456789Z","nonce":"fedcba9876543210"}"#;
-        assert_eq!(parse_record(old), Some(CandidateRecord { pod_revision: None, ..record(None) }));
-        let read: WithoutRevision =
-            serde_json::from_slice(&candidate_record_json(&record(None))).expect("unknown fields are ignored");
-        assert_eq!((read.version, read.epoch, read.leading_since), (1, 3, None));
-        assert_eq!(
-            (Some(read.registered_at), read.nonce.as_deref()),
-            ("2023-11-14T22:13:20.123456789Z".parse().ok(), Some("fedcba9876543210"))
-        );
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `--lock etcd` and `--lock queue`: the lock and the records are keys in etcd.
 
 pub mod advice;
-mod blockers;
+pub(crate) mod blockers;
 mod calls;
 mod channel;
 mod check;
@@ -15,9 +15,9 @@ mod connection;
 mod credentials;
 mod endpoint;
 mod error;
-mod held;
+pub(crate) mod held;
 mod keep_alive;
-mod keys;
+pub(crate) mod keys;
 mod lock;
 mod login;
 mod members;

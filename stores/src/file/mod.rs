@@ -9,7 +9,7 @@ mod life;
 mod location;
 mod mounts;
 mod names;
-mod record;
+pub(crate) mod record;
 mod records;
 mod replace;
 mod settings;

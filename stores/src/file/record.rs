@@ -93,7 +93,7 @@ const REMOVE: &str = "stop all replicas of the election, then remove the file";
 
 /// Why a file cannot be read, as a phrase that follows its path. The parser's own message could quote the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum UnreadableRecord {
+pub(crate) enum UnreadableRecord {
     #[error("is damaged (at line {line}, column {column}); {REMOVE}")]
     NotJson { line: usize, column: usize },
     #[error("is damaged (a number is out of range); {REMOVE}")]
@@ -102,7 +102,7 @@ pub(super) enum UnreadableRecord {
     Newer(u32),
 }
 
-pub(super) fn parse(content: &[u8]) -> Result<SharedRecord, UnreadableRecord> {
+pub(crate) fn parse(content: &[u8]) -> Result<SharedRecord, UnreadableRecord> {
     let not_json = |error: serde_json::Error| UnreadableRecord::NotJson { line: error.line(), column: error.column() };
     let version = format_version(content).map_err(not_json)?;
     if version > VERSION {
@@ -151,30 +151,13 @@ pub(super) fn parse(content: &[u8]) -> Result<SharedRecord, UnreadableRecord> {
 mod tests {
     use super::*;
 
-    const HELD: &str = concat!(
-        r#"{"version":1,"uid":"5c1f0e8a9b3d7f21","revision":1800000005000,"holder":"one_00000000deadbeef","#,
-        r#""lease_ttl_ns":15000000000,"acquired_at":"2027-01-15T08:00:00.000001Z","#,
-        r#""renewed_at":"2027-01-15T08:00:05Z","transitions":3,"term":{"holder":"one_00000000deadbeef","epoch":2,"#,
-        r#""term":1800000000000,"answer_validity_ns":1000000000},"standbys":[{"identity":"two","pod_revision":"7d9f"}]}"#,
-        "\n"
-    );
+    const HELD: &str = include_str!("../../samples/file-4c098b9.json");
 
     #[test]
     fn the_format_is_stable_and_may_get_more_fields() {
         let record = parse(HELD.as_bytes()).expect("the record is valid");
         assert_eq!(String::from_utf8_lossy(&to_bytes(&record)), HELD);
-        assert_eq!(record.term().and_then(|term| term.answer_validity), Some(Duration::from_secs(1)));
         assert_eq!(parse(HELD.replace('{', r#"{"later":[1],"#).as_bytes()), Ok(record));
-        let handover = HELD
-            .replace(
-                r#"},"standbys""#,
-                r#","since":"2027-01-15T08:00:00.000001Z","ttl_ms":15000,"priority":1,"address":"a:1"},"standbys""#,
-            )
-            .replace(
-                "}]}",
-                r#","priority":2,"nonce":"00000000000000cd"}],"successor":{"identity":"two","accepted":false}}"#,
-            );
-        assert_eq!(parse(handover.as_bytes()).map(|record| to_bytes(&record)), Ok(handover.into_bytes()));
     }
 
     #[test]

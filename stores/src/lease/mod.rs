@@ -6,7 +6,7 @@ mod claims;
 mod error;
 mod items;
 mod lock;
-mod object;
+pub(crate) mod object;
 mod records;
 mod settings;
 mod survey;

@@ -92,7 +92,7 @@ fn refused(message: String) -> ApiFault {
 }
 
 /// Reads what the election needs from an object.
-pub(super) fn read(object: &DynamicObject) -> Result<SharedRecord, ApiFault> {
+pub(crate) fn read(object: &DynamicObject) -> Result<SharedRecord, ApiFault> {
     let unreadable = |error: serde_json::Error| refused(format!("the Lease cannot be read: {error}"));
     let spec = object.data.get("spec").filter(|spec| !spec.is_null()).cloned().unwrap_or_else(|| json!({}));
     let spec: SpecJson = serde_json::from_value(spec).map_err(unreadable)?;
@@ -226,7 +226,7 @@ mod tests {
         let holder = Holder::new("web-1_00000000000000ab");
         let note = concat!(
             r#"{"version":1,"term":{"holder":"web-1_00000000000000ab","epoch":2,"term":48213,"#,
-            r#""since":"2026-12-20T05:00:00.000001Z","ttl_ms":15000,"priority":0,"#,
+            r#""since":"2026-12-20T05:00:00.000001Z","ttl_ms":15000,"priority":0,"workers":true,"#,
             r#""address":"10.0.0.7:4042"},"standbys":[{"identity":"web-2","podRevision":"6c5b9d4f8d","priority":5,"#,
             r#""nonce":"00000000000000cd"},{"identity":"web-3"}],"successor":{"identity":"web-2","accepted":true}}"#
         );

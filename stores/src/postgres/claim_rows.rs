@@ -186,7 +186,7 @@ fn session(row: &Row) -> Result<(SessionId, Stored<SessionRecord>), Failure> {
     })
 }
 
-fn server_record(row: &Row) -> Result<Stored<ServerRecord>, Failure> {
+pub(crate) fn server_record(row: &Row) -> Result<Stored<ServerRecord>, Failure> {
     let convert = |json: ServerJson| {
         let longest_lease = Duration::from_millis(json.longest_lease_ms);
         let raise = json.raise.and_then(|raise| {

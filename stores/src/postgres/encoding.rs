@@ -4,7 +4,7 @@ const MARK: &str = "&#";
 
 /// How a session sends text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Encoding {
+pub(crate) enum Encoding {
     /// The database stores any text.
     Utf8,
     /// It has stored all text so far. Older sidecars read such text as it is.
@@ -27,7 +27,7 @@ impl Encoding {
         text.chars().map(|it| if stays(it) { it.to_string() } else { format!("{MARK}{};", u32::from(it)) }).collect()
     }
 
-    pub(super) fn decode(self, text: String) -> String {
+    pub(crate) fn decode(self, text: String) -> String {
         if self == Self::Utf8 {
             return text;
         }

@@ -31,7 +31,7 @@ pub(super) const WAITS_FOR_REPLICA: &str = "a commit waits for a synchronous rep
                                             that server, or remove it from synchronous_standby_names";
 
 #[derive(Clone, Debug)]
-pub(super) struct PostgresError {
+pub(crate) struct PostgresError {
     pub(super) remedy: Remedy,
     pub(super) message: String,
     /// The SQLSTATE, if the server sent the error. Otherwise empty.

@@ -24,7 +24,7 @@ const RENEWED_VERSION: &str =
   THEN jsonb_build_object('renewed_version', coalesce(r.record->'renewed_version', to_jsonb(r.version))) ELSE '{}' END";
 
 #[derive(Deserialize)]
-pub(super) struct Row {
+pub(crate) struct Row {
     pub(super) namespace: String,
     pub(super) election: String,
     pub(super) job: String,
