@@ -28,6 +28,7 @@ check_rust() {
   check "clippy, without those switches" cargo clippy --workspace --all-targets --locked --quiet -- -D warnings
   check "no circle of imports" scripts/check_imports.py
   check "planted circles are found" scripts/check_imports.py --self-test
+  check "the parts of the lock in etcd" scripts/check_etcd_lock.py
   # Advisories come from a database on the network, so lint does not check them: `make advisories` does.
   check "licences, sources and banned crates" cargo-deny --log-level warn --locked check bans licenses sources
   # nextest does not run the examples in comments.

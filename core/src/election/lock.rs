@@ -162,7 +162,10 @@ impl Lock {
     }
 
     pub(super) const fn response_time(&self) -> ResponseTime {
-        dispatch!(self, lock => lock.response_time)
+        match self {
+            Self::Etcd(lock) => lock.response_time(),
+            Self::Record(lock) => lock.response_time,
+        }
     }
 
     pub(super) const fn contact(&self) -> StoreContact {

@@ -1,27 +1,47 @@
-//! The leader lock as a key in etcd, attached to a lease that is kept alive. The main job has four parts:
+//! The leader lock as a key in etcd, attached to a lease that is kept alive. Start with [`EtcdLock::advance`].
 //!
-//! 1. `lease/` gets a lease, and holds its state.
-//! 2. `campaign/` claims the lock key when it is free.
-//! 3. `renewal.rs` keeps the lease alive, and extends the leadership deadline.
-//! 4. `release.rs` deletes the lock key after a step-down.
+//! The files of this folder are the main job. Only they have methods of [`EtcdLock`], and each calls only the files below
+//! it in this table. `make lint` checks both.
 //!
-//! They build on `line/` (each candidate's own key, and who claims first), `observation/` (reads and watches of the
-//! lock key) and `requests/` (endpoints, retries and responses). `status/` decides nothing. Each of the other folders
-//! serves one option or one kind of fault. Start with [`EtcdLock::advance`].
+//! | File | What it does |
+//! |---|---|
+//! | `mod.rs` | Orders the steps of a turn. |
+//! | `status.rs` | Tells who leads, and why this candidate does not. |
+//! | `events.rs` | Passes on each event of etcd. |
+//! | `renewal.rs` | Keeps the lease alive, and extends the leadership deadline. |
+//! | `registration.rs` | Creates this candidate's key. |
+//! | `claim.rs` | Acquires the lock. |
+//! | `observation.rs` | Reads and watches the lock key. |
+//! | `release.rs` | Releases the lock, or finds that its lease is gone. |
+//! | `store_checks.rs` | Refuses responses from another store, or from one that was reset. |
+//! | `leasing.rs` | Requests, replaces and revokes the lease. |
+//! | `conditions.rs` | Lists the reasons not to claim and not to lead. |
+//! | `send.rs` | Sends a request, and closes a stream or a watch. |
+//!
+//! Each subfolder is a part that owns its state, and never sees [`EtcdLock`]. `facts/` and `lease/` hold what is known, and
+//! `requests/` talks to etcd. The other parts take [`Facts`] and return a decision, such as a call to send.
 
-// The main job.
-mod campaign;
-mod lease;
+mod claim;
+mod conditions;
+mod events;
+mod leasing;
+mod observation;
+mod registration;
 mod release;
 mod renewal;
-
-// What the main job builds on.
-mod line;
-mod observation;
-mod requests;
+mod send;
 mod status;
+mod store_checks;
 
-// Options and faults.
+// The parts that the main job builds on.
+mod campaign;
+mod facts;
+mod lease;
+mod line;
+mod lookups;
+mod requests;
+
+// The parts for options and faults.
 mod damaged_store;
 mod deputy;
 mod queue;
@@ -29,166 +49,127 @@ mod resume;
 mod switchover;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use super::contract::{DesiredState, LeadershipLink, LockTask, LockUpdate};
-use super::etcd::{Alarms, EtcdEvent, EtcdKeys, WatchedChange};
-use super::notice::Notice;
+use super::contract::{DesiredState, LockTask, LockUpdate};
+use super::etcd::{Finding, Operation, TermEndQuery};
 use super::outbox::Outbox;
 use super::settings::{LockKind, Settings};
 use super::term_log::TermLog;
-use super::view::{CandidateView, EndpointView};
-use crate::response_time::ResponseTime;
 use crate::time::{ClockReading, Instant};
-use campaign::Campaign;
-use damaged_store::DamageChecks;
-use deputy::DeputyState;
-use lease::{KnownRaftTerm, LeaseState};
-use line::{Announcement, ObservedLine, OwnKey, SkippableReads};
+use campaign::{Campaign, UnusedLock};
+use damaged_store::{DeletedLock, KnownBlocker, StoreComparison};
+use deputy::{Appointment, LeaderReads};
+use facts::Facts;
+use lease::KnownRaftTerm;
+use line::{Announcement, AnnouncementAction, SkippableReads};
 pub use line::{Rank, order_of_claims};
-use observation::{ObservedLock, ReadSchedule};
+use lookups::{LeaderAddress, TermEnds};
 use queue::QueueAbsence;
 pub use queue::drop_second_keys;
 use release::Release;
-use requests::{DirectRequests, EndpointPool, PendingRequests, Reachability, Watches};
+use requests::{ReadSchedule, Requests};
 use resume::RecoveryState;
-use status::{LeaderAddress, TermEnds};
-use switchover::Switchover;
+use switchover::{KnownSuccessor, Switchover};
 
-/// The lock as this candidate knows it, and the state that is needed to acquire, renew and release it. Each folder adds
-/// methods to this type. The state of an option is private to its folder.
+/// The lock as this candidate knows it, and the state that is needed to acquire, renew and release it.
 #[derive(Clone, Debug)]
 pub(super) struct EtcdLock {
-    settings: Arc<Settings>,
-    etcd: EtcdKeys,
     pub(super) out: Outbox,
     pub(super) terms: Box<TermLog>,
-    link: LeadershipLink,
-
-    // The main job.
-    lease: LeaseState,
+    facts: Facts,
+    requests: Requests,
+    reads: ReadSchedule,
     raft_term: Option<KnownRaftTerm>,
     campaign: Campaign,
+    unused_lock: UnusedLock,
     release: Release,
+    /// The lock key may be attached to the lease that is being given up, even if this process has no term.
+    may_hold_lock: bool,
 
-    // `line/` and `observation/`.
-    own_key: OwnKey,
-    line: ObservedLine,
+    // A long line.
+    announcement: Announcement,
     skippable_reads: SkippableReads,
-    announcement: Option<Announcement>,
-    observed_lock: ObservedLock,
-    reads: ReadSchedule,
 
-    // `requests/`.
-    endpoints: EndpointPool,
-    pending: PendingRequests,
-    direct: DirectRequests,
-    watches: Watches,
-    reachability: Reachability,
-    alarms: Alarms,
-    /// How long the last request took. Probes do not count, because they also go to members that are not in use.
-    pub(super) response_time: ResponseTime,
-
-    // `status/`.
-    leader_address: Option<LeaderAddress>,
+    // Lookups.
+    leader_address: LeaderAddress,
     term_ends: Box<TermEnds>,
 
-    // Options and faults: one field for each folder.
-    switchover: Switchover,
+    // Options.
+    appointment: Appointment,
+    leader_reads: LeaderReads,
     queue: QueueAbsence,
-    deputy: DeputyState,
     recovery: RecoveryState,
-    damage: DamageChecks,
+    switchover: Switchover,
+    successor: KnownSuccessor,
+
+    // A damaged store.
+    stores: StoreComparison,
+    blocker: KnownBlocker,
+    deleted_lock: DeletedLock,
 }
 
 impl EtcdLock {
     pub(super) fn new(settings: Arc<Settings>, desired: DesiredState, now: ClockReading, mut out: Outbox) -> Self {
         let LockKind::Etcd(etcd) = settings.lock else { unreachable!("the settings are of another lock") };
-        let endpoints = EndpointPool::new(now.boot, etcd.endpoints, &mut out.random);
-        let recovery = RecoveryState::of(settings.recovery.clone());
         Self {
-            settings,
-            etcd,
+            requests: Requests::new(now.boot, etcd.endpoints, &settings.timings, &mut out.random),
+            reads: ReadSchedule::new(now.boot, settings.timings.keepalive_interval()),
+            recovery: RecoveryState::of(settings.recovery.clone()),
+            facts: Facts::new(settings, etcd, desired),
             out,
             terms: Box::default(),
-            link: LeadershipLink::new(desired),
-            lease: LeaseState::None,
             raft_term: None,
             campaign: Campaign::default(),
+            unused_lock: UnusedLock::default(),
             release: Release::default(),
-            own_key: OwnKey::default(),
-            line: ObservedLine::UNKNOWN,
+            may_hold_lock: false,
+            announcement: Announcement::default(),
             skippable_reads: SkippableReads::default(),
-            announcement: None,
-            observed_lock: ObservedLock::unknown(),
-            reads: ReadSchedule::new(now.boot),
-            endpoints,
-            pending: PendingRequests::default(),
-            direct: DirectRequests::default(),
-            watches: Watches::default(),
-            reachability: Reachability::default(),
-            alarms: Alarms::default(),
-            response_time: ResponseTime::default(),
-            leader_address: None,
+            leader_address: LeaderAddress::default(),
             term_ends: Box::default(),
-            switchover: Switchover::new(now.boot),
+            appointment: Appointment::NONE,
+            leader_reads: LeaderReads::NONE,
             queue: QueueAbsence::default(),
-            deputy: DeputyState::INITIAL,
-            recovery,
-            damage: DamageChecks::new(now.boot),
+            switchover: Switchover::new(now.boot),
+            successor: KnownSuccessor::default(),
+            stores: StoreComparison::new(now.boot),
+            blocker: KnownBlocker::default(),
+            deleted_lock: DeletedLock::default(),
         }
-    }
-
-    /// Handles a response of etcd, or an event of a connection to it.
-    pub(super) fn handle_event(&mut self, now: ClockReading, event: EtcdEvent) {
-        if let Some(header) = event.header() {
-            self.note_revision(&event, header);
-            self.term_ends.on_header(now.boot, header);
-        }
-        let is_watched = matches!(
-            event,
-            EtcdEvent::WatchChanged { change: WatchedChange::LockPut(_) | WatchedChange::Deleted(_), .. }
-        );
-        match event {
-            EtcdEvent::Responded { id, result } => self.on_response(now, id, result),
-            EtcdEvent::KeepAliveResponded { stream, header, ttl_seconds } => {
-                self.on_keep_alive_response(now, stream, header, ttl_seconds);
-            }
-            EtcdEvent::StreamEnded { stream, error } => self.on_stream_ended(now, stream, error),
-            EtcdEvent::WatchCreated { watch, header } => self.on_watch_created(now, watch, header),
-            EtcdEvent::WatchChanged { watch, header, change } => self.on_watch_changed(now, watch, header, change),
-            EtcdEvent::WatchEnded { watch, error } => self.on_watch_ended(now, watch, error),
-            EtcdEvent::CredentialsRenewed => self.on_credentials_renewed(now),
-            EtcdEvent::Connected(endpoint) => self.on_connected(endpoint),
-        }
-        self.follow_term(now.boot, is_watched);
     }
 
     /// Stores what leadership wants from now on. Returns whether that has changed.
     pub(super) fn set_desired_state(&mut self, now: ClockReading, desired: DesiredState) -> bool {
         let task = desired.task;
-        let before = std::mem::replace(&mut self.link.desired, desired);
+        let before = std::mem::replace(&mut self.facts.link.desired, desired);
         if !self.has_reconnect_window() {
-            self.change_lease(|lease| lease.keep_alives.cancel_reconnect_window());
+            self.facts.lease.change(|lease| lease.keep_alives.cancel_reconnect_window());
         }
         if task != before.task {
             match task {
-                LockTask::Regain => self.renew_by(now.boot),
+                LockTask::Regain => self.facts.lease.renew_by(now.boot),
                 LockTask::Release { leave } => self.release(now, leave),
                 LockTask::Watch | LockTask::Resume | LockTask::Contend { .. } | LockTask::Lead | LockTask::Keep => {}
             }
         }
-        self.link.desired != before
+        self.facts.link.desired != before
     }
 
     pub(super) fn poll_update(&mut self) -> Option<LockUpdate> {
-        self.link.poll(self.deadlines())
+        self.facts.link.poll(self.facts.lease.deadlines())
+    }
+
+    pub(super) fn poll_term_end_query(&mut self, now: Instant) -> Option<TermEndQuery> {
+        self.term_ends.poll_query(now, &self.facts, &self.requests)
+    }
+
+    pub(super) fn on_finding(&mut self, now: Instant, finding: Finding) {
+        self.term_ends.on_finding(now, &self.facts, finding, &mut self.terms);
     }
 
     /// Gives up what has timed out, and a term that cannot go on. Runs before anything new is decided.
     pub(super) fn expire(&mut self, now: ClockReading) {
-        self.expire_requests(now);
-        self.expire_probes(now);
+        self.requests.expire(now.boot, &mut self.out);
         self.expire_attempts(now);
         self.expire_watches(now);
         self.advance_recovery(now);
@@ -208,97 +189,95 @@ impl EtcdLock {
         self.observe_and_claim(now);
         // These reads come after the claim, because a failover waits for the claim.
         self.advance_switchover(now); // Only for a switchover.
-        self.find_leader_address(now); // Only with a leader port. It also ends a former leader's search.
+        self.find_leader_address(now); // Only with a leader port.
         // Retries come last, so that no request is repeated that a step above has given up.
-        self.maintain_requests(now);
+        self.requests.advance(self.send_rules(now), &mut self.out);
+        self.unused_lock.clear_if_etcd_is_silent(now.boot, &self.facts, &self.requests);
     }
 
     fn check_eligibility(&mut self, now: ClockReading) {
         self.withdraw_if_ineligible(now);
         self.compare_stores(now); // A claim requires that all endpoints lead to one store.
         self.note_unused_lock(now); // Only while it holds the lock without leading. May make a renewal due.
-        self.retire_lease(now); // Only with a deputy.
+        if deputy::lease::must_revoke(now.boot, &self.facts, &self.requests, &self.successor) {
+            self.revoke_lease(now);
+        }
     }
 
     fn keep_lease_and_keys(&mut self, now: ClockReading) {
         self.advance_lease(now);
         self.advance_registration(now);
-        self.advance_deleted_lock(now); // Only after somebody has deleted or overwritten a key.
+        self.clear_held_keys(now); // Only after somebody has deleted or overwritten a key.
         self.advance_move(now); // Only after an election inside etcd or a restart, or with a deputy.
     }
 
     fn update_candidate_key(&mut self, now: ClockReading) {
-        self.advance_appointment(now); // Only with a deputy. It goes first, because leadership can depend on it.
+        // The naming of a deputy goes first, because leadership can depend on it.
+        let appointment = self.appointment.advance(&self.facts, &self.requests);
+        self.request_or_give_up(now, Operation::Appoint, appointment);
         self.update_own_record(now);
     }
 
     fn observe_and_claim(&mut self, now: ClockReading) {
-        self.advance_deputy(now); // Only with a deputy.
-        self.advance_announcement(now); // May ask for a read, which the next step sends.
+        // Only a deputy needs these two calls.
+        self.request_or_give_up(
+            now,
+            Operation::ReadLeader,
+            self.leader_reads.read(now.boot, &self.facts, &self.requests),
+        );
+        self.request_or_give_up(now, Operation::ReleaseFor, self.leader_reads.release(&self.facts));
+        match self.announcement.advance(now.boot, &self.facts) {
+            Some(AnnouncementAction::GiveUp) => self.requests.give_up(Operation::Announce),
+            // After a watch has failed, a read is already planned, with a backoff.
+            Some(AnnouncementAction::ReadLine) if !self.reads.is_backing_off() => self.reads.read_at(now.boot),
+            Some(AnnouncementAction::Write(call)) => self.request(now, call),
+            Some(AnnouncementAction::ReadLine) | None => {}
+        }
         self.advance_observation(now);
-        self.advance_campaign(now);
+        self.advance_claim(now);
     }
 
-    fn maintain_requests(&mut self, now: ClockReading) {
-        self.advance_probes(now);
-        self.send_due(now);
-        self.update_reachability(now);
+    fn advance_switchover(&mut self, now: ClockReading) {
+        let invitation = self.switchover.advance_invitation(now.boot, &self.facts);
+        self.request_or_give_up(now, Operation::Invite, invitation);
+        self.request_or_give_up(now, Operation::ReadSuccessor, self.successor.read(&self.facts));
+        if let Some(search) = self.switchover.advance_search(now.boot, &self.facts, &self.requests) {
+            self.request(now, search);
+        }
+    }
+
+    /// A leader's `Find` is its search for a successor. This step gives that up when the term has ended.
+    fn find_leader_address(&mut self, now: ClockReading) {
+        if self.facts.link.leading_term().is_some() {
+            return;
+        }
+        if self.leader_address.follow_holder(&self.facts) {
+            self.requests.give_up(Operation::Find);
+        }
+        self.request_or_give_up(now, Operation::Find, self.leader_address.read(&self.facts));
     }
 
     /// When [`expire`](Self::expire) or [`advance`](Self::advance) is due next.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let timeouts = self.timeouts();
+        let Self { facts, requests, .. } = self;
         [
-            self.held_lease().and_then(|lease| lease.renewals.deadline(timeouts, self.renewal_interval())),
-            self.pending.deadline(timeouts),
-            self.probe_deadline(),
-            self.queue_deadline(),
-            self.observation_deadline(),
-            self.campaign_deadline(),
-            self.deleted_lock_deadline(),
-            self.announcement_deadline(),
-            self.switchover_deadline(),
-            self.deputy_deadline(),
-            self.retirement_deadline(),
+            facts.lease.held().and_then(|lease| lease.renewals.deadline(requests.timeouts(), self.renewal_interval())),
+            facts.own_key.retry_at(),
+            requests.deadline(),
+            (!requests.is_pending(Operation::Observe)).then_some(self.reads.due_at()),
+            self.claim_at().filter(|_| !requests.is_pending(Operation::Claim)),
+            self.unused_lock.deadline(facts, requests),
             self.release.deadline(),
-            self.reachability.deadline(self.attempt_timeout()),
-            self.recovery_deadline(),
+            self.announcement.deadline(facts),
+            self.leader_reads.deadline(facts, requests),
+            deputy::lease::revoke_deadline(facts, requests, &self.successor),
+            self.queue.deadline(facts),
+            self.recovery.deadline(facts, requests),
+            self.switchover.deadline(facts, requests),
+            self.deleted_lock.deadline(requests),
         ]
         .into_iter()
         .flatten()
         .min()
-    }
-
-    /// Whether the lock key is attached to this candidate's lease, as far as is known.
-    pub(super) fn holds_lock(&self) -> bool {
-        self.held_lease().is_some_and(|lease| self.observed_lock.attached_to(lease.id()).is_some())
-    }
-
-    pub(super) fn candidates(&self) -> &[CandidateView] {
-        self.line.candidates()
-    }
-
-    pub(super) const fn candidates_total(&self) -> u64 {
-        self.line.total()
-    }
-
-    pub(super) fn endpoint_views(&self) -> Vec<EndpointView> {
-        self.endpoints.views()
-    }
-
-    pub(super) const fn alarms(&self) -> Alarms {
-        self.alarms
-    }
-
-    fn attempt_timeout(&self) -> Duration {
-        self.settings.timings.attempt_timeout()
-    }
-
-    fn lease_ttl(&self) -> Duration {
-        self.settings.timings.lease_ttl()
-    }
-
-    fn report(&mut self, notice: Notice) {
-        self.out.report(notice);
     }
 }

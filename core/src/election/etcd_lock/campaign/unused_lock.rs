@@ -1,4 +1,4 @@
-//! Handles a lock key that is attached to this candidate's lease although the candidate does not lead.
+//! A lock key that is attached to this candidate's lease although the candidate does not lead.
 //!
 //! That happens in jeopardy, and when the response to a claim or a release is lost. No other candidate can lead
 //! meanwhile, so this state must end: the candidate leads, or it gives the lock up.
@@ -6,73 +6,50 @@
 use std::time::Duration;
 
 use crate::election::etcd::Operation;
-use crate::election::etcd_lock::EtcdLock;
-use crate::election::reason::Reason;
-use crate::time::ClockReading;
+use crate::election::etcd_lock::facts::Facts;
+use crate::election::etcd_lock::requests::Requests;
+use crate::time::Instant;
 
 /// The watch may show this candidate's own claim before the claim's response arrives. That response usually lets the
 /// candidate lead at once, and a renewal in between would only delay it. So the renewal waits for this long.
 const CLAIM_RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 
-impl EtcdLock {
-    /// Notes since when the lock is unused, and renews soon. Runs in every `advance`, because if etcd responds to
-    /// nothing but keep-alives, no read triggers it.
-    pub fn note_unused_lock(&mut self, now: ClockReading) {
-        if !self.holds_lock() || !(self.link.is_standing_by() || self.link.is_in_jeopardy()) {
-            self.campaign.unused_since = None;
-        } else if self.campaign.unused_since.is_none() && !self.reachability.is_unreachable() {
-            self.campaign.unused_since = Some(now.boot);
-            let delay = if self.pending.is_pending(Operation::Claim) { CLAIM_RESPONSE_TIMEOUT } else { Duration::ZERO };
-            self.renew_by(now.boot.after(delay));
+#[derive(Clone, Copy, Debug, Default)]
+pub struct UnusedLock {
+    since: Option<Instant>,
+}
+
+impl UnusedLock {
+    /// If the lock has just become unused, returns when the lease must be renewed, which may start a term.
+    pub fn update(&mut self, now: Instant, facts: &Facts, requests: &Requests) -> Option<Instant> {
+        if !facts.holds_lock() || !(facts.link.is_standing_by() || facts.link.is_in_jeopardy()) {
+            self.since = None;
+        } else if self.since.is_none() && !requests.reachability.is_unreachable() {
+            self.since = Some(now);
+            return Some(if requests.is_pending(Operation::Claim) { now.after(CLAIM_RESPONSE_TIMEOUT) } else { now });
+        }
+        None
+    }
+
+    /// The time counts only while etcd responds. It does count if one operation fails again and again while keep-alives
+    /// succeed.
+    pub fn clear_if_etcd_is_silent(&mut self, now: Instant, facts: &Facts, requests: &Requests) {
+        let renewal = facts.settings.timings.keepalive_interval() + facts.settings.timings.attempt_timeout();
+        if requests.reachability.is_unreachable() && requests.reachability.is_silent_for(now, renewal) {
+            self.clear();
         }
     }
 
-    /// If this candidate may lead, its next confirmed renewal starts a term with the key. Otherwise the key is deleted,
-    /// but not while a 200 response is valid, because even an overwritten key keeps other candidates out. If neither
-    /// has happened after `unused_time_max`, the lease is given up.
-    pub(super) fn resolve_unused_lock(&mut self, now: ClockReading) {
-        let Some(since) = self.campaign.unused_since else { return };
-        if now.boot >= since.after(self.unused_time_max()) {
-            if self.link.is_in_jeopardy() {
-                self.abandon_lease(now);
-                self.link.report_lost(Reason::LeaseLost);
-            } else if self.link.is_standing_by() {
-                self.abandon_lease(now);
-            }
-            return;
-        }
-        if self.link.is_standing_by()
-            && self.token_to_lead_with().is_none()
-            && !self.must_keep_keys()
-            && let Some(lease) = self.lease_id()
-            && let Some(lock) = self.observed_lock.attached_to(lease)
-        {
-            if self.is_own_second_key(lock) {
-                return self.revoke_lease(now);
-            }
-            self.delete_lock(now, lock.create_revision, lease);
-        }
+    pub const fn clear(&mut self) {
+        self.since = None;
     }
 
-    /// How long the lock may stay unused: usually one lease TTL. But etcd can renew a lease while it refuses the login
-    /// that a leader needs to dismiss its deputy. Nobody would lead for two of the long leases that go with a deputy,
-    /// so that leader gives up earlier. It does so only with a revoke, which is repeated until the login works.
-    pub(super) fn unused_time_max(&self) -> Duration {
-        let is_stuck = self.link.is_in_jeopardy() && self.is_denied() && self.settings.peer().is_some();
-        if is_stuck && !self.must_keep_keys() {
-            self.settings.timings.of_standby().lease_ttl()
-        } else {
-            self.lease_ttl()
-        }
-    }
-
-    /// Revokes the lease, or lets it expire if clients may still rely on the lock. They can even after a lease TTL,
-    /// because the responses of an earlier process with a longer lease can be valid for longer.
-    fn abandon_lease(&mut self, now: ClockReading) {
-        if self.must_keep_keys() {
-            self.drop_lease();
-        } else {
-            self.revoke_lease(now);
-        }
+    /// When the unused lock must be given up: usually after one lease TTL. But etcd can renew a lease while it refuses the
+    /// login that a leader needs to dismiss its deputy. Nobody would lead for two of the long leases that go with a
+    /// deputy, so that leader gives up earlier. It does so only with a revoke, which is repeated until the login works.
+    pub fn deadline(&self, facts: &Facts, requests: &Requests) -> Option<Instant> {
+        let since = self.since?;
+        let is_stuck = facts.link.is_in_jeopardy() && requests.is_denied() && !facts.must_keep_keys();
+        Some(since.after(if is_stuck { facts.standby_timings().lease_ttl() } else { facts.lease_ttl() }))
     }
 }

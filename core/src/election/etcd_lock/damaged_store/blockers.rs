@@ -4,14 +4,12 @@
 //! candidates with different layouts, at least one sees the other before both lead. Candidates of a queue then remove
 //! their keys, and the others keep theirs, so that one election goes on.
 
-use crate::election::contract::LockUpdate;
 use crate::election::etcd::Blockers;
-use crate::election::etcd_lock::EtcdLock;
+use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::ids::{Epoch, Revision};
 use crate::protections::Sabotage;
-use crate::time::ClockReading;
 
 /// Why this candidate must not lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +17,29 @@ pub enum Blocker {
     OtherLayout,
     /// The store was reset in this epoch, which is not lower than this candidate's.
     Reset(Epoch),
+}
+
+impl Blocker {
+    pub const fn notice(self) -> Notice {
+        match self {
+            Self::OtherLayout => Notice::OtherLayout,
+            Self::Reset(epoch) => Notice::ResetMarkFound { epoch },
+        }
+    }
+
+    pub const fn reason_to_resign(self) -> Reason {
+        match self {
+            Self::OtherLayout => Reason::OtherLayout,
+            Self::Reset(_) => Reason::StoreReset,
+        }
+    }
+
+    pub const fn not_leading(self) -> NotLeading {
+        match self {
+            Self::OtherLayout => NotLeading::OtherLayout,
+            Self::Reset(_) => NotLeading::StoreReset,
+        }
+    }
 }
 
 /// The blocker that the newest read has shown.
@@ -44,7 +65,7 @@ impl KnownBlocker {
     }
 
     /// Stores the blocker for a candidate of this epoch, unless a newer state is known. Returns whether it was stored.
-    fn update(&mut self, at: Revision, blockers: Blockers, epoch: Epoch) -> bool {
+    pub fn update(&mut self, at: Revision, blockers: Blockers, epoch: Epoch) -> bool {
         if self.read_at.is_some_and(|known| at < known) {
             return false;
         }
@@ -53,33 +74,5 @@ impl KnownBlocker {
         self.blocker = reset.map(Blocker::Reset).or_else(|| other_layout.then_some(Blocker::OtherLayout));
         self.read_at = Some(at);
         true
-    }
-}
-
-impl EtcdLock {
-    pub fn on_blockers_read(&mut self, now: ClockReading, at: Revision, blockers: Blockers) {
-        if self.has_seen_reset() || !self.damage.blocker.update(at, blockers, self.settings.epoch) {
-            return;
-        }
-        self.on_held_key_read(now, at, blockers.held);
-        match self.damage.blocker.get() {
-            Some(Blocker::OtherLayout) => self.report(Notice::OtherLayout),
-            Some(Blocker::Reset(epoch)) => self.report(Notice::ResetMarkFound { epoch }),
-            None => {}
-        }
-    }
-
-    /// A leader resigns, so it keeps the lock until its responses have expired. No watch reports the end of a blocker,
-    /// so the candidate reads more often meanwhile.
-    pub fn resign_if_blocked(&mut self, now: ClockReading) {
-        let Some(blocker) = self.damage.blocker.get() else { return };
-        self.campaign.note_ineligible(now.boot);
-        self.observe_soon(now);
-        if self.link.leading_term().is_some() {
-            self.link.notify(LockUpdate::MustResign(match blocker {
-                Blocker::OtherLayout => Reason::OtherLayout,
-                Blocker::Reset(_) => Reason::StoreReset,
-            }));
-        }
     }
 }

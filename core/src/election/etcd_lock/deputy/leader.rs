@@ -4,84 +4,80 @@
 //! may have registered again. Only a response that shows the lock key of its term in the same revision does.
 
 use crate::election::contract::{DeputyWrites, LockStatus, LockTask, LockUpdate, Naming};
-use crate::election::etcd::{Call, CandidateKey, CandidateRecord, LockKey, Operation};
-use crate::election::etcd_lock::EtcdLock;
-use crate::ids::{LeaseId, Revision};
+use crate::election::etcd::{Alarms, Call, CandidateKey, CandidateRecord, LockKey, Operation};
+use crate::election::etcd_lock::facts::Facts;
+use crate::election::etcd_lock::requests::Requests;
+use crate::ids::Revision;
 use crate::protections::Sabotage;
-use crate::time::ClockReading;
 
-impl EtcdLock {
-    /// The token and the lease of the term for which this candidate may write a deputy.
-    fn appointing_term(&self) -> Option<(Revision, LeaseId)> {
-        let LockStatus::Holding(term) = self.link.status else { return None };
-        let is_released = matches!(self.link.desired.task, LockTask::Release { .. });
-        let lease = self.held_lease().filter(|_| self.settings.peer().is_some() && !is_released)?;
-        Some((term.token, lease.id()))
-    }
+#[derive(Clone, Copy, Debug)]
+pub struct Appointment {
+    /// The newest version of its own key that the leader has tried to replace with one that names a deputy.
+    naming_replaces: Revision,
+}
 
-    pub(in crate::election) fn deputy_writes(&self) -> DeputyWrites {
-        if self.alarms.corrupt {
-            DeputyWrites::None
-        } else if self.alarms.no_space || self.own_key.stored().is_none() {
-            DeputyWrites::OnlyDismissal
-        } else {
-            DeputyWrites::Any
-        }
-    }
+impl Appointment {
+    pub const NONE: Self = Self { naming_replaces: Revision(0) };
 
-    pub fn advance_appointment(&mut self, now: ClockReading) {
-        let Some(call) = self.appointment() else { return self.pending.give_up(Operation::Appoint) };
+    /// The call that makes the key name the wanted deputy. The caller must send it.
+    pub fn advance(&mut self, facts: &Facts, requests: &Requests) -> Option<Call> {
+        let call = wanted_call(facts, requests)?;
         if let Call::Appoint { replaces, record: CandidateRecord { deputy: Some(_), .. }, .. } = call {
-            self.deputy.naming_replaces = self.deputy.naming_replaces.max(replaces);
+            self.naming_replaces = self.naming_replaces.max(replaces);
         }
-        self.request(now, call);
+        Some(call)
     }
 
-    /// The call that makes the key name the wanted deputy. A move in flight may have changed both keys.
-    fn appointment(&self) -> Option<Call> {
-        let (token, lease) = self.appointing_term().filter(|_| self.pending_move_target().is_none())?;
-        self.observed_lock.attached_to(lease).filter(|lock| lock.create_revision == token)?;
-        let key = self.own_key.stored().filter(|key| key.lease == Some(lease))?;
-        let stored = key.record.as_ref().filter(|record| record.nonce == Some(self.settings.nonce))?;
-        let naming = &self.link.desired.deputy.naming;
-        let (peer, deputy) = (self.settings.peer().cloned(), naming.deputy().cloned());
-        let record = CandidateRecord { peer, deputy, ..stored.clone() };
-        // The watch can show the write before its response does, and only the response counts.
-        let awaited = self.pending.call(Operation::Appoint).filter(|call| {
-            matches!(call, Call::Appoint { lease: of, record: sent, .. } if *of == lease && sent.deputy == record.deputy)
-        });
-        // A dismissal goes on under the alarm, because the leader needs it as soon as the alarm is over.
-        if self.alarms.corrupt && *naming != Naming::Dismiss {
-            return None;
-        }
-        let is_due = record != *stored || *naming == Naming::Dismiss;
-        awaited.cloned().or(is_due.then_some(Call::Appoint { lease, token, replaces: key.mod_revision, record }))
-    }
-
-    pub fn on_appointed(&mut self, now: ClockReading, at: Revision, lock: Option<LockKey>, key: Option<CandidateKey>) {
-        if self.is_superseded(key.as_ref().filter(|key| self.has_own_lease(key)).and_then(CandidateKey::writer)) {
-            self.on_superseded();
-        } else {
-            self.on_own_keys_read(at, lock.as_ref(), key);
-        }
-        if !Sabotage::FreeWithoutLock.is_on() {
-            self.on_lock_observed(now, at, lock);
-        }
-    }
-
-    /// Reports which deputy one revision of both keys names.
-    pub fn on_own_keys_read(&mut self, at: Revision, lock: Option<&LockKey>, key: Option<CandidateKey>) {
-        let Some((token, _)) = self.appointing_term() else { return };
+    /// Which deputy the revision `at` of both keys names for the term `token`, if that is certain.
+    pub fn named(
+        self,
+        token: Revision,
+        at: Revision,
+        lock: Option<&LockKey>,
+        key: Option<&CandidateKey>,
+    ) -> Option<LockUpdate> {
         let is_held = lock.is_some_and(|lock| lock.create_revision == token && lock.lease.is_some());
         // A write that names a deputy can succeed until the version that it replaces is gone.
-        let version = key.as_ref().map_or(at, |key| key.mod_revision);
-        if (is_held || Sabotage::FreeWithoutLock.is_on()) && version > self.deputy.naming_replaces {
-            self.link
-                .notify(LockUpdate::DeputyNamed(key.as_ref().and_then(CandidateKey::deputy).map(|deputy| deputy.id)));
-        }
-        let is_current = self.own_key.stored().is_some_and(|known| known.mod_revision <= at);
-        if is_current {
-            self.on_own_key_returned(key);
-        }
+        let version = key.map_or(at, |key| key.mod_revision);
+        let is_certain = (is_held || Sabotage::FreeWithoutLock.is_on()) && version > self.naming_replaces;
+        is_certain.then(|| LockUpdate::DeputyNamed(key.and_then(CandidateKey::deputy).map(|deputy| deputy.id)))
     }
+}
+
+/// The token of the term for which this candidate may write a deputy.
+pub fn appointing_token(facts: &Facts) -> Option<Revision> {
+    let LockStatus::Holding(term) = facts.link.status else { return None };
+    let is_released = matches!(facts.link.desired.task, LockTask::Release { .. });
+    (facts.lease.held().is_some() && facts.uses_deputy() && !is_released).then_some(term.token)
+}
+
+pub fn allowed_writes(facts: &Facts, alarms: Alarms) -> DeputyWrites {
+    if alarms.corrupt {
+        DeputyWrites::None
+    } else if alarms.no_space || facts.own_key.stored().is_none() {
+        DeputyWrites::OnlyDismissal
+    } else {
+        DeputyWrites::Any
+    }
+}
+
+fn wanted_call(facts: &Facts, requests: &Requests) -> Option<Call> {
+    // A move in flight may have changed both keys.
+    let token = appointing_token(facts).filter(|_| facts.lease.pending_move_target().is_none())?;
+    let lease = facts.attached_lock_key().filter(|lock| lock.create_revision == token)?.lease?;
+    let key = facts.own_key.stored().filter(|key| key.lease == Some(lease))?;
+    let stored = key.record.as_ref().filter(|record| record.nonce == Some(facts.settings.nonce))?;
+    let naming = &facts.link.desired.deputy.naming;
+    let (peer, deputy) = (facts.settings.peer().cloned(), naming.deputy().cloned());
+    let record = CandidateRecord { peer, deputy, ..stored.clone() };
+    // The watch can show the write before its response does, and only the response counts.
+    let awaited = requests.pending.call(Operation::Appoint).filter(|call| {
+        matches!(call, Call::Appoint { lease: of, record: sent, .. } if *of == lease && sent.deputy == record.deputy)
+    });
+    // A dismissal goes on under the alarm, because the leader needs it as soon as the alarm is over.
+    if requests.alarms.corrupt && *naming != Naming::Dismiss {
+        return None;
+    }
+    let is_due = record != *stored || *naming == Naming::Dismiss;
+    awaited.cloned().or(is_due.then_some(Call::Appoint { lease, token, replaces: key.mod_revision, record }))
 }

@@ -6,6 +6,7 @@ use crate::election::contract::LeaderDeadlines;
 use crate::ids::RaftTerm;
 use crate::protections::Sabotage;
 use crate::time::{ClockReading, Instant, Until};
+use crate::timings::Timings;
 
 #[derive(Clone, Debug, Default)]
 pub struct KeepAlives {
@@ -27,11 +28,12 @@ pub struct KeepAliveResponse {
 }
 
 impl KeepAliveResponse {
-    /// The leadership deadline that this keep-alive gives once it is confirmed: `sent` + TTL − `margin` − `stop_time`.
+    /// The leadership deadline that this keep-alive gives once it is confirmed: `sent` + TTL − margin − stop time.
     /// etcd has restarted the TTL later than `sent`, so no delay can put the deadline after the lease's expiry. The
-    /// leader's command needs `stop_time` to exit before another candidate may lead.
-    pub fn until(&self, margin: Duration, stop_time: Duration) -> Until {
-        Until::from_renewal(self.sent, self.ttl, margin).earlier(stop_time)
+    /// leader's command needs the stop time to exit before another candidate may lead.
+    fn until(&self, timings: &Timings) -> Until {
+        let margin = if Sabotage::NoMargin.is_on() { Duration::ZERO } else { timings.safety_margin() };
+        Until::from_renewal(self.sent, self.ttl, margin).earlier(timings.stop_time())
     }
 
     /// Whether the confirming read has the same raft term as this keep-alive. If not, the keep-alive may have been
@@ -48,9 +50,10 @@ impl KeepAlives {
         }
     }
 
-    /// The deadline never moves back, whatever the order of the responses. Of two equal deadlines the later response
-    /// counts, because it has the newer wall time.
-    pub fn on_confirmed(&mut self, keep_alive: KeepAliveResponse, until: Until) {
+    /// Counts a confirmed keep-alive. The deadline never moves back, whatever the order of the responses. Of two equal
+    /// deadlines the later response counts, because it has the newer wall time.
+    pub fn extend_deadline(&mut self, keep_alive: KeepAliveResponse, timings: &Timings) {
+        let until = keep_alive.until(timings);
         if self.confirmed.is_none_or(|(_, old)| until.boot() >= old.boot()) {
             self.confirmed = Some((keep_alive, until));
         }

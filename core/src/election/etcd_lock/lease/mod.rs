@@ -1,30 +1,20 @@
-//! The etcd lease to which all keys of this candidate are attached. This file has its state.
+//! The etcd lease to which all keys of this candidate are attached.
 
 mod keep_alives;
-mod lifecycle;
 mod move_keys;
 mod renewal_attempts;
 
 use std::time::Duration;
 
-use crate::election::etcd::{LockKey, Operation};
+use crate::election::contract::LeaderDeadlines;
+use crate::election::etcd::{CandidateKey, LockKey};
 use crate::ids::{LeaseId, RaftTerm, Revision};
 use crate::time::Instant;
 pub use keep_alives::KeepAliveResponse;
 use keep_alives::KeepAlives;
-pub use move_keys::KnownRaftTerm;
+pub use move_keys::{KnownRaftTerm, MoveAction};
 use renewal_attempts::Renewals;
 pub use renewal_attempts::{AttemptStage, DueAttempt, KeepAliveStream, RenewalAttempt};
-
-/// The calls that write this candidate's key.
-const OWN_KEY_WRITES: [Operation; 6] = [
-    Operation::Register,
-    Operation::Amend,
-    Operation::Appoint,
-    Operation::Unregister,
-    Operation::Claim,
-    Operation::Resume,
-];
 
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "there is one, and it is held nearly all of the time")]
@@ -41,21 +31,59 @@ pub enum LeaseState {
 }
 
 impl LeaseState {
-    /// A restored etcd repeats raft terms, and each of its leaders has a timer for the leases of the backup. So no
-    /// earlier grant counts as one of the current raft term.
-    fn forget_raft_terms(&mut self) {
-        /// etcd counts from 1.
-        const NO_RAFT_TERM: RaftTerm = RaftTerm(0);
-        match self {
-            Self::None | Self::Revoking(_) => {}
-            Self::Granting(_, granted_in) => *granted_in = NO_RAFT_TERM,
-            Self::Held(lease) => {
-                lease.granted_in = None;
-                if let Some(next) = &mut lease.next {
-                    next.granted_in = NO_RAFT_TERM;
-                }
-            }
+    pub const fn held(&self) -> Option<&Lease> {
+        if let Self::Held(lease) = self { Some(lease) } else { None }
+    }
+
+    pub const fn held_mut(&mut self) -> Option<&mut Lease> {
+        if let Self::Held(lease) = self { Some(lease) } else { None }
+    }
+
+    /// Changes the lease, if one is held.
+    pub fn change(&mut self, change: impl FnOnce(&mut Lease)) {
+        if let Some(lease) = self.held_mut() {
+            change(lease);
         }
+    }
+
+    pub fn id(&self) -> Option<LeaseId> {
+        self.held().map(Lease::id)
+    }
+
+    pub fn is(&self, id: LeaseId) -> bool {
+        self.id() == Some(id)
+    }
+
+    pub fn usage(&self) -> Option<LeaseUse> {
+        self.held().map(Lease::usage)
+    }
+
+    pub fn last_keep_alive(&self) -> Option<KeepAliveResponse> {
+        self.held()?.keep_alives.last()
+    }
+
+    /// When leadership ends. `None` before the first confirmed renewal.
+    pub fn deadlines(&self) -> Option<LeaderDeadlines> {
+        self.held()?.keep_alives.deadlines()
+    }
+
+    /// Renews at this instant at the latest.
+    pub fn renew_by(&mut self, at: Instant) {
+        self.change(|lease| lease.renewals.renew_by(at));
+    }
+
+    pub fn streams(&self) -> Vec<KeepAliveStream> {
+        self.held().map_or_default(|lease| lease.renewals.streams())
+    }
+
+    /// Whether the `held` key may be attached to this lease.
+    pub fn has_held_key(&self) -> bool {
+        self.held().is_some_and(|lease| lease.held_key_revision.is_some())
+    }
+
+    /// Whether this key is attached to this lease, or to the one to which the keys may have moved.
+    pub fn has_key(&self, key: &CandidateKey) -> bool {
+        key.lease.is_some() && [self.id(), self.pending_move_target()].contains(&key.lease)
     }
 }
 
@@ -78,7 +106,7 @@ pub struct Lease {
     held_key_revision: Option<Revision>,
 }
 
-/// Only an election with a deputy has different leases for standbys and leaders (`deputy/standby_lease.rs`). In any
+/// Only an election with a deputy has different leases for standbys and leaders (`deputy/lease.rs`). In any
 /// other election, each lease is `Leader`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LeaseUse {
@@ -91,7 +119,7 @@ pub enum LeaseUse {
 
 /// The lease to which the keys are being moved.
 #[derive(Clone, Copy, Debug)]
-pub struct NextLease {
+struct NextLease {
     usage: LeaseUse,
     /// The raft term that was known before the grant.
     granted_in: RaftTerm,
@@ -100,7 +128,7 @@ pub struct NextLease {
 
 /// The steps of a move, in this order.
 #[derive(Clone, Copy, Debug)]
-pub enum MoveStep {
+enum MoveStep {
     /// The lease is requested.
     Granting,
     /// The lease exists, and has no keys.
@@ -129,56 +157,6 @@ impl Lease {
         self.usage = LeaseUse::LedWithDeputy;
     }
 
-    const fn begin_move(&mut self, usage: LeaseUse, granted_in: RaftTerm) {
-        self.next = Some(NextLease { usage, granted_in, step: MoveStep::Granting });
-    }
-
-    const fn on_next_lease_granted(&mut self, id: LeaseId, ttl: Duration) {
-        if let Some(NextLease { step: step @ MoveStep::Granting, .. }) = &mut self.next {
-            *step = MoveStep::Granted { id, ttl };
-        }
-    }
-
-    const fn on_move_sent(&mut self) {
-        if let Some(next) = &mut self.next
-            && let MoveStep::Granted { id, ttl } = next.step
-        {
-            next.step = MoveStep::Attaching { id, ttl };
-        }
-    }
-
-    /// A key has changed since the move was sent, so no retry of that transaction can succeed any more.
-    const fn on_move_failed(&mut self) {
-        if let Some(next) = &mut self.next
-            && let MoveStep::Attaching { id, ttl } = next.step
-        {
-            next.step = MoveStep::Granted { id, ttl };
-        }
-    }
-
-    const fn abandon_move(&mut self) {
-        self.next = None;
-    }
-
-    /// Continues as the next lease, which has the keys now. The caller closes the streams of the former lease.
-    fn finish_move(&mut self, moved_at: Option<Revision>, now: Instant) {
-        let Some(NextLease { usage, granted_in, step: MoveStep::Attaching { id, .. } }) = self.next else {
-            unreachable!("only a transaction that was sent moves the keys")
-        };
-        *self = Self {
-            keep_alives: self.keep_alives.after_move(),
-            replaced: Some(self.id),
-            original_id: self.original_id,
-            moved_at,
-            held_key_revision: self.held_key_revision,
-            ..Self::new(id, self.usage.max(usage), Some(granted_in), now)
-        };
-    }
-
-    const fn on_old_lease_revoked(&mut self) {
-        self.replaced = None;
-    }
-
     /// Accepts the lock key's current version as this process's own, because the earlier process may have moved the
     /// key. If another writer has put the key, its value shows that.
     pub(super) fn on_resumed(&mut self, lock: Option<&LockKey>) {
@@ -192,16 +170,6 @@ impl Lease {
     /// Returns whether the deleted `held` key was attached to this lease.
     pub(super) fn on_held_key_deleted(&mut self, create_revision: Revision) -> bool {
         self.held_key_revision.take_if(|known| *known == create_revision).is_some()
-    }
-
-    /// The lease to which a transaction with an unknown result may have moved the keys.
-    const fn pending_move_target(&self) -> Option<LeaseId> {
-        if let Some(NextLease { step: MoveStep::Attaching { id, .. }, .. }) = self.next { Some(id) } else { None }
-    }
-
-    /// Whether the `held` key may be attached to this lease.
-    pub(super) const fn has_held_key(&self) -> bool {
-        self.held_key_revision.is_some()
     }
 
     /// Whether `lock` is attached to this lease, and nobody has written it since this process's claim or last move.

@@ -10,21 +10,18 @@
 
 use std::time::Duration;
 
-use crate::election::etcd::{Call, Operation};
-use crate::election::etcd_lock::EtcdLock;
-use crate::ids::{Revision, Term};
-use crate::time::{ClockReading, Instant};
+use crate::election::etcd::Call;
+use crate::election::etcd_lock::facts::Facts;
+use crate::ids::Revision;
+use crate::time::Instant;
 
 /// The time from the start of a term to its announcement. It is at least as long as the other candidates at the front
 /// wait for the heir, and much shorter than any lease.
 const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(200);
 
-/// The announcement of this candidate's own term.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Announcement {
-    token: Revision,
-    step: AnnouncementStep,
-}
+/// How far the announcement of this candidate's own term has got, with the token of that term.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Announcement(Option<(Revision, AnnouncementStep)>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AnnouncementStep {
@@ -37,54 +34,60 @@ enum AnnouncementStep {
     Done,
 }
 
-impl EtcdLock {
+#[expect(clippy::large_enum_variant, reason = "each value is carried out at once, and none is kept")]
+pub enum AnnouncementAction {
+    /// There is no term to announce.
+    GiveUp,
+    ReadLine,
+    Write(Call),
+}
+
+impl Announcement {
     /// Announces each term once.
-    pub fn advance_announcement(&mut self, now: ClockReading) {
-        let Some(Term { token, .. }) = self.link.leading_term().filter(|_| !self.is_queue()) else {
-            return self.pending.give_up(Operation::Announce);
-        };
-        self.announcement.take_if(|earlier| earlier.token != token);
-        let due = AnnouncementStep::DueAt(now.boot.after(ANNOUNCEMENT_DELAY));
-        let step = &mut self.announcement.get_or_insert(Announcement { token, step: due }).step;
+    pub fn advance(&mut self, now: Instant, facts: &Facts) -> Option<AnnouncementAction> {
+        let Some(token) = term_to_announce(facts) else { return Some(AnnouncementAction::GiveUp) };
+        self.0.take_if(|(earlier, _)| *earlier != token);
+        let (_, step) = self.0.get_or_insert((token, AnnouncementStep::DueAt(now.after(ANNOUNCEMENT_DELAY))));
         match *step {
-            AnnouncementStep::DueAt(at) if now.boot >= at => {
+            AnnouncementStep::DueAt(at) if now >= at => {
                 *step = AnnouncementStep::Counting;
-                // After a watch has failed, a read is already planned, with a backoff.
-                if !self.reads.is_backing_off() {
-                    self.reads.read_at(now.boot);
-                }
+                Some(AnnouncementAction::ReadLine)
             }
             AnnouncementStep::Writing => {
-                let Some(lease) = self.held_lease() else { return };
-                self.request(now, Call::Announce { lease: lease.id(), token, version: lease.lock_key_version(token) });
+                let lease = facts.lease.held()?;
+                let version = lease.lock_key_version(token);
+                Some(AnnouncementAction::Write(Call::Announce { lease: lease.id(), token, version }))
             }
-            AnnouncementStep::DueAt(_) | AnnouncementStep::Counting | AnnouncementStep::Done => {}
+            AnnouncementStep::DueAt(_) | AnnouncementStep::Counting | AnnouncementStep::Done => None,
         }
     }
 
     /// Decides after a read of the line whether an announcement is needed.
-    pub fn on_candidates_counted(&mut self) {
-        if let Some(Announcement { step: step @ AnnouncementStep::Counting, .. }) = &mut self.announcement {
-            let is_long = self.line.is_longer_than(self.etcd.front);
+    pub const fn on_line_read(&mut self, facts: &Facts) {
+        if let Some((_, step @ AnnouncementStep::Counting)) = &mut self.0 {
+            let is_long = facts.line.is_longer_than(facts.etcd.front);
             *step = if is_long { AnnouncementStep::Writing } else { AnnouncementStep::Done };
         }
     }
 
-    pub fn on_announced(&mut self, token: Revision) {
-        if self.announcement == Some(Announcement { token, step: AnnouncementStep::Writing }) {
-            self.announcement = Some(Announcement { token, step: AnnouncementStep::Done });
+    pub fn on_written(&mut self, token: Revision) {
+        if self.0 == Some((token, AnnouncementStep::Writing)) {
+            self.0 = Some((token, AnnouncementStep::Done));
         }
     }
 
     /// The announcement is deleted with its lease, so a leader that has moved to a new lease writes it again.
-    pub fn announce_again(&mut self) {
-        self.announcement = None;
-        self.pending.give_up(Operation::Announce);
+    pub const fn on_moved(&mut self) {
+        self.0 = None;
     }
 
     /// Only the first step needs a timer, because the later steps wait for requests, which have their own timeouts.
-    pub fn announcement_deadline(&self) -> Option<Instant> {
-        let AnnouncementStep::DueAt(at) = self.announcement?.step else { return None };
-        self.link.leading_term().filter(|_| !self.is_queue()).map(|_| at)
+    pub fn deadline(&self, facts: &Facts) -> Option<Instant> {
+        let (_, AnnouncementStep::DueAt(at)) = self.0? else { return None };
+        term_to_announce(facts).map(|_| at)
     }
+}
+
+fn term_to_announce(facts: &Facts) -> Option<Revision> {
+    facts.link.leading_term().filter(|_| facts.layout().has_announcement()).map(|term| term.token)
 }

@@ -10,8 +10,8 @@
 
 use std::cmp::Reverse;
 
-use super::observed_line::Ahead;
 use crate::election::etcd::{CandidateKey, LockKey};
+use crate::election::etcd_lock::facts::Ahead;
 use crate::election::readiness::Readiness;
 use crate::ids::{PodRevision, Priority, Revision};
 use crate::protections::Sabotage;
@@ -199,8 +199,10 @@ mod tests {
             candidate_ahead(key(me).create_revision, rank(&key(me)), &known, None, 5)
         };
         assert_eq!(of("b50", &["a49", "a48", "b90"]), Ahead::Nobody);
-        assert!(of("b51", &["b50", "a49", "b90"]).is(&Identity::new("b50")));
-        assert!(of("a1", &["b90"]).is(&Identity::new("b90")));
-        assert!(of("a40", &["a39", "a38"]).is(&Identity::new("a39")));
+        let ahead =
+            |name| Ahead::Candidate { identity: key(name).identity, create_revision: key(name).create_revision };
+        assert_eq!(of("b51", &["b50", "a49", "b90"]), ahead("b50"));
+        assert_eq!(of("a1", &["b90"]), ahead("b90"));
+        assert_eq!(of("a40", &["a39", "a38"]), ahead("a39"));
     }
 }

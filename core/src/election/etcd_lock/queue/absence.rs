@@ -1,9 +1,9 @@
 //! When a candidate keeps no key in the queue: its key would become the lock while it may not lead.
 
-use crate::election::etcd_lock::EtcdLock;
-use crate::election::etcd_lock::campaign::UNCLAIMED_TIMEOUT;
-use crate::election::etcd_lock::requests::StoreAgreement;
-use crate::time::{ClockReading, Instant};
+use crate::election::etcd_lock::facts::Facts;
+use crate::election::etcd_lock::line::UNCLAIMED_TIMEOUT;
+use crate::election::etcd_lock::requests::{Requests, StoreAgreement};
+use crate::time::Instant;
 
 /// Why this candidate keeps no key in the queue, apart from a cool-down.
 #[derive(Clone, Copy, Debug, Default)]
@@ -15,69 +15,63 @@ pub struct QueueAbsence {
 }
 
 impl QueueAbsence {
+    /// A key in a queue cannot say that its pod is a Job's. So such a pod joins only a queue that has stayed empty, and
+    /// leaves it again unless it is in front. Then a leader knows that no Job's pod waits behind it.
+    pub fn update_for_job(&mut self, now: Instant, facts: &Facts) {
+        let is_job = facts.layout().is_queue() && facts.link.desired.readiness.is_of_job() && facts.link.is_follower();
+        self.yields_as_job = is_job && !facts.holds_lock() && counts_as_empty_from(facts).is_none_or(|at| now < at);
+    }
+
     pub const fn yields_as_job(&self) -> bool {
         self.yields_as_job
     }
-}
 
-impl EtcdLock {
-    /// Until when this candidate stays out of the queue after a resignation. It may return earlier if the queue stays
-    /// empty, because then no other candidate wants to lead.
-    fn absent_until(&self) -> Option<Instant> {
-        let until = self.link.cool_down_end().filter(|_| self.is_queue())?;
-        let free = self.counts_as_empty_from().map(|since| since.after(UNCLAIMED_TIMEOUT));
-        Some(free.map_or(until, |free| until.min(free)))
-    }
-
-    /// `None` while the queue has a key. A Job's pod first leaves an empty queue to the others.
-    fn counts_as_empty_from(&self) -> Option<Instant> {
-        self.observed_lock.free_since().map(|since| since.after(self.link.desired.readiness.job_delay()))
-    }
-
-    /// A key in a queue cannot say that its pod is a Job's. So such a pod joins only a queue that has stayed empty, and leaves
-    /// it again unless it is in front. Then a leader knows that no Job's pod waits behind it.
-    pub fn update_absence(&mut self, now: ClockReading) {
-        let is_waiting_job = self.is_queue() && self.link.desired.readiness.is_of_job() && self.link.is_follower();
-        self.queue.yields_as_job =
-            is_waiting_job && !self.holds_lock() && self.counts_as_empty_from().is_none_or(|at| now.boot < at);
-        if self.absent_until().is_some_and(|until| now.boot >= until) {
-            self.link.end_cool_down();
+    /// Returns whether this candidate must leave the queue, because its endpoints lead to several stores. Only its key
+    /// can show that this has ended. So it registers once per lease TTL, for as long as the checks of the endpoints take.
+    pub fn on_stores_compared(
+        &mut self,
+        now: Instant,
+        facts: &Facts,
+        requests: &Requests,
+        agreement: StoreAgreement,
+    ) -> bool {
+        let applies = facts.layout().is_queue() && facts.link.is_follower() && agreement == StoreAgreement::Disagreed;
+        self.compare_again_at.take_if(|at| !applies || now >= *at);
+        let must_leave = applies
+            && facts.place().is_some()
+            && !requests.direct.has_store_checks()
+            && requests.endpoints.are_all_tried();
+        if must_leave {
+            self.compare_again_at.get_or_insert(now.after(facts.lease_ttl()));
         }
+        must_leave
     }
 
-    /// Keeps this candidate out of the queue while its endpoints lead to several stores. Only its key can show that this
-    /// has ended. So it registers once per lease TTL, for as long as the checks of the endpoints take.
-    pub fn stay_out_of_several_stores(&mut self, now: ClockReading) {
-        let applies =
-            self.is_queue() && self.link.is_follower() && self.damage.agreement() == StoreAgreement::Disagreed;
-        self.queue.compare_again_at = self.queue.compare_again_at.filter(|at| applies && now.boot < *at);
-        let is_compared = self.place().is_some() && !self.direct.has_store_checks() && self.endpoints.are_all_tried();
-        if applies && is_compared {
-            self.queue.compare_again_at = self.queue.compare_again_at.or(Some(now.boot.after(self.lease_ttl())));
-            self.leave_line();
-        }
+    pub const fn waits_for_one_store(&self) -> bool {
+        self.compare_again_at.is_some()
     }
 
     /// Whether this candidate must have no key, although it wants to lead.
-    pub fn must_stay_out(&self) -> bool {
-        let waits =
-            self.link.desired.work_is_running || self.link.cool_down_end().is_some() || self.queue.yields_as_job;
-        self.is_queue() && (waits || self.is_blocked())
+    pub fn must_stay_out(&self, facts: &Facts, is_blocked: bool) -> bool {
+        let waits = facts.link.desired.work_is_running || facts.link.cool_down_end().is_some() || self.yields_as_job;
+        facts.layout().is_queue() && (waits || is_blocked)
     }
 
-    /// Whether what this candidate has found in the store forbids it to take the lock.
-    pub fn is_blocked(&self) -> bool {
-        self.damage.blocker().get().is_some() || self.queue.compare_again_at.is_some()
+    pub fn deadline(&self, facts: &Facts) -> Option<Instant> {
+        let job_returns_at = counts_as_empty_from(facts).filter(|_| self.yields_as_job);
+        [absent_until(facts), job_returns_at, self.compare_again_at].into_iter().flatten().min()
     }
+}
 
-    /// Whether this candidate may create its key. In a queue it reads the blockers first, because its key would end the
-    /// term of a leader with the other layout.
-    pub fn may_register(&self) -> bool {
-        !self.must_stay_out() && (!self.is_queue() || self.damage.blocker().was_read())
-    }
+/// Until when this candidate stays out of the queue after a resignation. It may return earlier if the queue stays
+/// empty, because then no other candidate wants to lead.
+pub fn absent_until(facts: &Facts) -> Option<Instant> {
+    let until = facts.link.cool_down_end().filter(|_| facts.layout().is_queue())?;
+    let free = counts_as_empty_from(facts).map(|since| since.after(UNCLAIMED_TIMEOUT));
+    Some(free.map_or(until, |free| until.min(free)))
+}
 
-    pub fn queue_deadline(&self) -> Option<Instant> {
-        let job_returns_at = self.counts_as_empty_from().filter(|_| self.queue.yields_as_job);
-        [self.absent_until(), job_returns_at, self.queue.compare_again_at].into_iter().flatten().min()
-    }
+/// `None` while the queue has a key. A Job's pod first leaves an empty queue to the others.
+fn counts_as_empty_from(facts: &Facts) -> Option<Instant> {
+    facts.observed_lock.free_since().map(|since| since.after(facts.link.desired.readiness.job_delay()))
 }

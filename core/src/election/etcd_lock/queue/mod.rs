@@ -11,115 +11,61 @@ mod absence;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::EtcdLock;
-use super::lease::Lease;
-use super::line::Ahead;
-use super::requests::{StoreAgreement, WatchPurpose};
-use crate::election::etcd::{CandidateKey, Layout, LockKey, Operation, WatchTarget, WatchedChange};
-use crate::ids::{Identity, LeaseId, PodRevision};
+use super::facts::{Ahead, Facts};
+use super::requests::{Requests, WatchPurpose};
+use crate::election::etcd::{CandidateKey, LockKey, Operation, WatchTarget};
 use crate::protections::Sabotage;
-use crate::time::ClockReading;
-pub use absence::QueueAbsence;
+use crate::random::Random;
+pub use absence::{QueueAbsence, absent_until};
 
 /// A candidate that is not next reads who leads after a random delay of up to this duration, so that not all candidates
 /// of a long queue read at once.
 const OBSERVE_DELAY_MAX: Duration = Duration::from_secs(1);
 
-impl EtcdLock {
-    pub(super) fn is_queue(&self) -> bool {
-        self.etcd.layout == Layout::Queue
-    }
+/// Whether this standby's lease must end with its key in the queue. That is so after a move: the second key may be
+/// left, and a new key needs the name of its own lease.
+pub fn has_moved(facts: &Facts) -> bool {
+    facts.link.is_follower() && facts.queue_lease().is_some_and(|original| !facts.lease.is(original))
+}
 
-    /// The pod revision, if it affects the order of the line. In a queue only the age of the keys counts, because the
-    /// other programs that share it know nothing else.
-    pub(super) fn pod_revision(&self) -> Option<&PodRevision> {
-        self.settings.pod_revision.as_ref().filter(|_| !self.is_queue())
-    }
+/// Whether this key in front of the queue is the second one of this candidate, whose first one is gone.
+pub fn is_own_second_key(facts: &Facts, lock: &LockKey) -> bool {
+    has_moved(facts) && facts.lease.held().is_some_and(|lease| lease.moved_at() == Some(lock.create_revision))
+}
 
-    /// In a queue: the lease after which this candidate's key is named.
-    pub(super) fn queue_lease(&self) -> Option<LeaseId> {
-        self.held_lease().map(Lease::original_id).filter(|_| self.is_queue())
-    }
+/// Whether this key of its own is no longer this candidate's place in the queue. Leaving the queue deletes the key.
+pub fn has_left(facts: &Facts, requests: &Requests, lock: &LockKey) -> bool {
+    let stays = facts.place() == Some(lock.create_revision) && !requests.is_pending(Operation::Unregister);
+    facts.layout().is_queue() && !stays && !Sabotage::NoPlaceCheck.is_on()
+}
 
-    /// Whether this standby's lease must end with its key in the queue. That is so after a move: the second key may be
-    /// left, and a new key needs the name of its own lease.
-    pub(super) fn has_moved_in_queue(&self) -> bool {
-        self.is_queue()
-            && self.link.is_follower()
-            && self.held_lease().is_some_and(|lease| lease.original_id() != lease.id())
-    }
-
-    /// Whether this key in front of the queue is the second one of this candidate, whose first one is gone.
-    pub(super) fn is_own_second_key(&self, lock: &LockKey) -> bool {
-        self.has_moved_in_queue()
-            && self.held_lease().is_some_and(|lease| lease.moved_at() == Some(lock.create_revision))
-    }
-
-    /// The last part of this candidate's key.
-    pub(super) fn key_name(&self) -> Identity {
-        self.queue_lease()
-            .map_or_else(|| self.settings.identity.clone(), |lease| Identity::new(&format!("{:x}", lease.0)))
-    }
-
-    /// In a queue, a new key may be gone again before the next probe of a refused endpoint.
-    pub(super) fn check_refused_endpoints(&mut self, now: ClockReading) {
-        for endpoint in self.endpoints.ids() {
-            if self.is_queue() && self.endpoints.is_refused(endpoint) {
-                self.check_store(now, endpoint);
-            }
+/// Whether the candidate ahead holds the lock now.
+pub fn is_ahead_leading(facts: &Facts, lock: &LockKey) -> bool {
+    match facts.line.ahead() {
+        Ahead::Candidate { create_revision, .. } if facts.layout().is_queue() => {
+            *create_revision == lock.create_revision
         }
+        Ahead::Candidate { identity, .. } => *identity == lock.holder,
+        Ahead::Unknown | Ahead::Nobody => false,
     }
+}
 
-    /// Whether this key of its own is still this candidate's place in the line. In a queue, leaving the line deletes
-    /// the key, and the candidate must not lead with a key that is being deleted.
-    pub(super) fn is_own_place(&self, lock: &LockKey) -> bool {
-        let stays = self.place() == Some(lock.create_revision) && !self.pending.is_pending(Operation::Unregister);
-        !self.is_queue() || Sabotage::NoPlaceCheck.is_on() || stays
-    }
+/// The key that is the lock.
+pub fn lock_target(facts: &Facts) -> WatchTarget {
+    facts.line.oldest_key().filter(|_| facts.layout().is_queue()).map_or(WatchTarget::Lock, WatchTarget::Candidate)
+}
 
-    /// Whether the candidate ahead holds the lock now.
-    pub(super) fn is_ahead_leading(&self, lock: &LockKey) -> bool {
-        let ahead = self.line.ahead();
-        match ahead {
-            Ahead::Candidate { create_revision, .. } if self.is_queue() => *create_revision == lock.create_revision,
-            Ahead::Candidate { .. } | Ahead::Unknown | Ahead::Nobody => !self.is_queue() && ahead.is(&lock.holder),
-        }
-    }
+/// Whether the watched key is still the lock. A response can show the next key in front before the watch reports the
+/// deletion of its predecessor.
+pub fn watches_the_lock(facts: &Facts, requests: &Requests) -> bool {
+    let is_lock = |watched| facts.lock_key().is_some_and(|lock| facts.line.is_oldest(watched, lock));
+    matches!(requests.watches.target(WatchPurpose::Lock), Some(WatchTarget::Candidate(watched)) if is_lock(watched))
+        || Sabotage::AnyDeletionCounts.is_on()
+}
 
-    /// The key that is the lock.
-    pub(super) fn lock_target(&self) -> WatchTarget {
-        self.line.oldest_key().filter(|_| self.is_queue()).map_or(WatchTarget::Lock, WatchTarget::Candidate)
-    }
-
-    /// The key in front, or the whole queue while it is empty.
-    pub(super) fn oldest_key_watch_target(&self) -> WatchTarget {
-        self.line.oldest_key().map_or(WatchTarget::Line, WatchTarget::Candidate)
-    }
-
-    /// Whether the watched key is still the lock. A response can show the next key in front before the watch reports the
-    /// deletion of its predecessor.
-    fn watches_the_lock(&self) -> bool {
-        let Some(WatchTarget::Candidate(watched)) = self.watches.target(WatchPurpose::Lock) else { return false };
-        self.observed_lock.lock().is_some_and(|lock| self.line.is_oldest(watched, lock))
-    }
-
-    /// The key that was in front has changed. Only a read shows which key is in front now.
-    pub(super) fn on_oldest_key_changed(&mut self, now: ClockReading, change: &WatchedChange) {
-        let is_next = self.line.is_heir() || self.holds_lock();
-        if let WatchedChange::Deleted(at) = change
-            && (self.watches_the_lock() || Sabotage::AnyDeletionCounts.is_on())
-        {
-            self.on_lock_observed(now, *at, None);
-        }
-        let wait = if is_next { Duration::ZERO } else { self.out.random.between(Duration::ZERO, OBSERVE_DELAY_MAX) };
-        self.reads.read_by(now.boot.after(wait));
-    }
-
-    /// Whether this candidate may lead by a key that it did not have to claim. A claim is only sent while all endpoints
-    /// lead to one store, and a queue has no claims.
-    pub(super) fn may_lead_without_claim(&self) -> bool {
-        !self.is_queue() || self.damage.agreement() == StoreAgreement::Agreed
-    }
+/// How long a candidate waits before it reads which key is in front, after the key in front has changed.
+pub fn read_delay(is_next: bool, random: &mut Random) -> Duration {
+    if is_next { Duration::ZERO } else { random.between(Duration::ZERO, OBSERVE_DELAY_MAX) }
 }
 
 /// Removes the second key of each candidate in a queue that has moved to another lease. Returns how many there were.

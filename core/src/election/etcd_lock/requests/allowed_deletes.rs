@@ -5,11 +5,7 @@
 //! term, but never gives two leaders.
 
 use crate::election::etcd::Call;
-use crate::election::etcd_lock::EtcdLock;
-use crate::election::etcd_lock::lease::Lease;
-use crate::ids::{EndpointId, LeaseId};
-use crate::protections::Sabotage;
-use crate::time::ClockReading;
+use crate::ids::LeaseId;
 
 /// Which deletes and revokes may be sent now.
 #[derive(Clone, Copy, Debug)]
@@ -50,30 +46,6 @@ impl AllowedDeletes {
             | Call::MarkReset { .. }
             | Call::ReadOwnKeys
             | Call::Confirm => true,
-        }
-    }
-}
-
-impl EtcdLock {
-    /// Whether clients or work may still act on a term of this candidate, so that deletes and revokes must wait. Most
-    /// callers check this first, because a waiting revoke ends the renewals, and a waiting delete forbids leading.
-    pub fn must_keep_keys(&self) -> bool {
-        self.link.is_relied_on() && (!Sabotage::HeldDeletedAtOnce.is_on() || self.holds_lock())
-    }
-
-    pub(super) fn allowed_deletes(&self) -> AllowedDeletes {
-        if !self.must_keep_keys() {
-            return AllowedDeletes::All;
-        }
-        let replaced = self.held_lease().and_then(Lease::replaced).filter(|_| self.holds_lock());
-        AllowedDeletes::Harmless { is_queue: self.is_queue(), replaced }
-    }
-
-    /// Tries once to revoke a lease that is not renewed any more. If that fails or is not allowed, the lease expires.
-    pub fn revoke_once(&mut self, now: ClockReading, endpoint: EndpointId, lease: LeaseId) {
-        let call = Call::Revoke { lease };
-        if self.allowed_deletes().allow(&call) {
-            self.send_once(now, endpoint, call);
         }
     }
 }

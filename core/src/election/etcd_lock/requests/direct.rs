@@ -6,7 +6,7 @@ use crate::response_time::Timeouts;
 use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DirectPurpose {
+pub(super) enum DirectPurpose {
     /// Asks for the endpoint's cluster, version and alarms.
     Probe,
     /// Checks whether the endpoint belongs to the store in which this candidate is registered.
@@ -27,7 +27,7 @@ pub struct DirectRequests {
 }
 
 impl DirectRequests {
-    pub fn add(&mut self, purpose: DirectPurpose, sent: SentRequest) {
+    pub(super) fn add(&mut self, purpose: DirectPurpose, sent: SentRequest) {
         match purpose {
             DirectPurpose::Probe => self.probes.push(sent),
             DirectPurpose::StoreCheck => self.store_checks.push(sent),
@@ -74,15 +74,13 @@ impl DirectRequests {
     }
 
     /// Removes and returns the requests that have timed out.
-    pub(super) fn take_overdue(&mut self, now: Instant, timeouts: Timeouts) -> Vec<(DirectPurpose, SentRequest)> {
+    pub(super) fn take_overdue(&mut self, now: Instant, timeouts: Timeouts) -> Vec<SentRequest> {
         let is_overdue = |sent: &mut SentRequest| now >= timeouts.overdue_at(sent.at.boot);
-        let probes: Vec<_> = self.probes.extract_if(.., is_overdue).collect();
+        let mut probes: Vec<_> = self.probes.extract_if(.., is_overdue).collect();
         self.overdue_probes.extend_from_slice(&probes);
         self.overdue_probes.retain(|sent| now < timeouts.given_up_at(sent.at.boot));
-        let probes = probes.into_iter().map(|sent| (DirectPurpose::Probe, sent));
+        probes.extend(self.store_checks.extract_if(.., is_overdue));
         probes
-            .chain(self.store_checks.extract_if(.., is_overdue).map(|sent| (DirectPurpose::StoreCheck, sent)))
-            .collect()
     }
 
     pub fn deadline(&self, timeouts: Timeouts) -> Option<Instant> {

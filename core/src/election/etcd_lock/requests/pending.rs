@@ -69,21 +69,28 @@ struct PendingRequest {
     backoff: Backoff,
 }
 
-/// What `PendingRequests` borrows from the lock to send a request.
+/// What the state of the lock requires of a request that is sent now.
+#[derive(Clone, Copy, Debug)]
+pub struct SendRules {
+    pub now: ClockReading,
+    /// The highest revision that this candidate has seen in its store.
+    pub min_revision: Revision,
+    pub attempt_timeout: Duration,
+    /// etcd does not respond, so no call is sent to a second endpoint at the same time.
+    pub must_back_off: bool,
+    /// The leader stops unless it can dismiss its deputy soon.
+    pub promise_runs_out: bool,
+    /// See [`Request::queued`].
+    pub queued: Option<LeaseId>,
+    pub allowed_deletes: AllowedDeletes,
+}
+
+/// What `PendingRequests` borrows to send a request.
 pub struct RequestSender<'a> {
-    pub(super) now: ClockReading,
-    pub(super) min_revision: Revision,
-    pub(super) attempt_timeout: Duration,
+    pub(super) rules: SendRules,
     pub(super) hedge_delay: Duration,
     /// A response that takes no longer than this is no reason for a hedge.
     pub(super) expected_max: Duration,
-    /// etcd does not respond, so no call is sent to a second endpoint at the same time.
-    pub(super) must_back_off: bool,
-    /// The leader stops unless it can dismiss its deputy soon.
-    pub(super) promise_runs_out: bool,
-    /// See [`Request::queued`].
-    pub(super) queued: Option<LeaseId>,
-    pub(super) allowed_deletes: AllowedDeletes,
     pub(super) endpoints: &'a EndpointPool,
     pub(super) out: &'a mut Outbox,
 }
@@ -91,15 +98,9 @@ pub struct RequestSender<'a> {
 impl RequestSender<'_> {
     fn send(&mut self, endpoint: EndpointId, call: Call) -> SentRequest {
         let id = self.out.next_op();
-        let (timeout, queued) = (self.attempt_timeout, self.queued);
+        let SendRules { now, min_revision, attempt_timeout: timeout, queued, .. } = self.rules;
         self.out.push(Effect::Etcd(EtcdEffect::Request(Request { id, endpoint, timeout, queued, call: call.clone() })));
-        SentRequest {
-            id,
-            endpoint,
-            at: self.now,
-            min_revision: self.min_revision.max(self.endpoints.revision(endpoint)),
-            call,
-        }
+        SentRequest { id, endpoint, at: now, min_revision: min_revision.max(self.endpoints.revision(endpoint)), call }
     }
 }
 
@@ -144,12 +145,10 @@ impl PendingRequests {
         self.0.clear();
     }
 
-    /// Ends the call to which the request `id` belongs, and returns both. `None` if the call was given up.
-    pub(super) fn finish(&mut self, id: OpId) -> Option<(Call, SentRequest)> {
+    /// Ends the call to which the request `id` belongs, and returns that request. `None` if the call was given up.
+    pub(super) fn finish(&mut self, id: OpId) -> Option<SentRequest> {
         let place = self.0.iter().position(|request| request.find(id).is_some())?;
-        let request = self.0.swap_remove(place);
-        let sent = request.find(id).expect("its place was found by this id").clone();
-        Some((sent.call.clone(), sent))
+        self.0.swap_remove(place).find(id).cloned()
     }
 
     /// The endpoint of the request `id`, if its response is still expected.
@@ -195,7 +194,7 @@ impl PendingRequests {
             let repeats = self.is_repeated(self.0[place].call.operation(), sender);
             let request = &mut self.0[place];
             let is_deferred = (request.sent.is_empty() || repeats) && request.resend_at.is_none();
-            if is_deferred || request.resend_at.is_some_and(|at| sender.now.boot >= at) {
+            if is_deferred || request.resend_at.is_some_and(|at| sender.rules.now.boot >= at) {
                 request.send(sender, repeats);
             }
         }
@@ -210,7 +209,7 @@ impl PendingRequests {
     /// Only one call is repeated at a time: the dismissal, or else the read that tests the store before it.
     fn is_repeated(&self, operation: Operation, sender: &RequestSender<'_>) -> bool {
         let is_test = operation == Operation::ReadLeader && !self.is_pending(Operation::Appoint);
-        sender.promise_runs_out && (operation == Operation::Appoint || is_test)
+        sender.rules.promise_runs_out && (operation == Operation::Appoint || is_test)
     }
 
     fn sent(&self) -> impl Iterator<Item = &SentRequest> {
@@ -245,7 +244,7 @@ impl PendingRequest {
             Some(last) if self.sent.len() == 1 => sender.endpoints.other_than(last.endpoint),
             Some(_) => None,
         };
-        let Some(endpoint) = endpoint.filter(|_| sender.allowed_deletes.allow(&self.call)) else {
+        let Some(endpoint) = endpoint.filter(|_| sender.rules.allowed_deletes.allow(&self.call)) else {
             // If a request is in flight, its end decides what comes next. If none is, `send_due` sends the call as soon
             // as an endpoint can be used and the call is allowed.
             return;
@@ -260,11 +259,12 @@ impl PendingRequest {
         if repeats {
             // The last response time says nothing here: that response may have waited for etcd's election.
             let is_fast = self.sent.len() + self.overdue.len() < FAST_REPEATS_MAX;
-            self.resend_at = Some(sender.now.boot.after(if is_fast { REPEAT_INTERVAL } else { SLOW_REPEAT_INTERVAL }));
-        } else if self.sent.len() == 1 && !sender.must_back_off {
+            self.resend_at =
+                Some(sender.rules.now.boot.after(if is_fast { REPEAT_INTERVAL } else { SLOW_REPEAT_INTERVAL }));
+        } else if self.sent.len() == 1 && !sender.rules.must_back_off {
             let limit = if self.is_urgent() { URGENT_HEDGE_DELAY } else { Duration::MAX };
             let hedge_delay = sender.hedge_delay.min(limit).max(sender.expected_max);
-            self.resend_at = Some(sender.now.boot.after(hedge_delay));
+            self.resend_at = Some(sender.rules.now.boot.after(hedge_delay));
         }
     }
 }
@@ -322,19 +322,18 @@ mod tests {
 
         fn with_sender(&mut self, act: impl FnOnce(&mut PendingRequests, &mut RequestSender<'_>)) {
             let now = self.now();
-            let mut sender = RequestSender {
+            let rules = SendRules {
                 now,
                 min_revision: Revision(5),
                 attempt_timeout: TIMEOUT,
-                hedge_delay: HEDGE,
-                expected_max: if self.promise_runs_out { TIMEOUT } else { Duration::ZERO },
                 must_back_off: false,
                 promise_runs_out: self.promise_runs_out,
                 queued: None,
                 allowed_deletes: AllowedDeletes::All,
-                endpoints: &self.endpoints,
-                out: &mut self.out,
             };
+            let expected_max = if self.promise_runs_out { TIMEOUT } else { Duration::ZERO };
+            let (endpoints, out) = (&self.endpoints, &mut self.out);
+            let mut sender = RequestSender { rules, hedge_delay: HEDGE, expected_max, endpoints, out };
             act(&mut self.pending, &mut sender);
         }
 
@@ -386,8 +385,8 @@ mod tests {
         fixture.request(revoke(2));
         let sent = fixture.sent();
         assert!(fixture.pending.finish(sent[0].0).is_none());
-        let (call, how) = fixture.pending.finish(sent[1].0).expect("the request is pending");
-        assert_eq!((call, how.min_revision, how.id), (revoke(2), Revision(5), sent[1].0));
+        let how = fixture.pending.finish(sent[1].0).expect("the request is pending");
+        assert_eq!((how.call, how.min_revision, how.id), (revoke(2), Revision(5), sent[1].0));
         assert!(fixture.pending.finish(sent[1].0).is_none(), "once");
     }
 
@@ -404,7 +403,7 @@ mod tests {
         fixture.pass(HEDGE * 2);
         assert_eq!(fixture.send_due(), 0);
         assert!(fixture.pending.finish(sent[0].0).is_some());
-        assert!(fixture.pending.finish(sent[1].0).is_none(), "the first answer completes the request");
+        assert!(fixture.pending.finish(sent[1].0).is_none(), "the first response completes the request");
     }
 
     #[test]

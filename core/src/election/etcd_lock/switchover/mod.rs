@@ -11,15 +11,15 @@ mod successor;
 
 use std::time::Duration;
 
-use super::EtcdLock;
+use super::facts::Facts;
 use super::queue::drop_second_keys;
+use super::requests::Requests;
 use crate::election::contract::{LockUpdate, StandbySearch};
 use crate::election::etcd::{Call, CandidateKey, Operation};
 use crate::election::succession::{HandoverRefusal, Standby};
-use crate::ids::Revision;
-use crate::time::{ClockReading, Instant};
+use crate::time::Instant;
 use invitation::Invitation;
-use successor::KnownSuccessor;
+pub use successor::KnownSuccessor;
 
 /// A leader with `--prefer-after` reads the line this many times during that wait, and at least once per lease TTL.
 const SEARCHES_PER_WAIT: u32 = 4;
@@ -31,81 +31,101 @@ pub struct Switchover {
     /// When a leader that looks for a successor reads the line next.
     search_at: Instant,
     invitation: Option<Invitation>,
-    successor: KnownSuccessor,
-    /// The last `mod_revision` of the lock key that has made this standby read the announcement.
-    rewritten_at: Option<Revision>,
 }
 
 impl Switchover {
-    pub(super) const fn new(now: Instant) -> Self {
-        Self { search_at: now, invitation: None, successor: KnownSuccessor::None, rewritten_at: None }
+    pub const fn new(now: Instant) -> Self {
+        Self { search_at: now, invitation: None }
     }
 
-    pub(super) const fn successor(&self) -> &KnownSuccessor {
-        &self.successor
+    /// The call that invites the proposed successor, while one is due. It stays due until its response has arrived.
+    pub fn advance_invitation(&mut self, now: Instant, facts: &Facts) -> Option<Call> {
+        self.invitation.take_if(|invitation| !invitation.is_for(facts.link.proposed_successor()));
+        self.invitation.as_ref().filter(|invitation| now >= invitation.due_at()).map(Invitation::call)
     }
-}
 
-impl EtcdLock {
-    pub(super) fn advance_switchover(&mut self, now: ClockReading) {
-        self.advance_invitation(now);
-        self.read_successor(now);
-        let is_unchecked = self.link.proposed_successor().is_some() && self.switchover.invitation.is_none();
-        if self.link.leading_term().is_none() {
-            self.switchover.search_at = now.boot;
-        } else if is_unchecked || self.search_deadline().is_some_and(|at| now.boot >= at) {
-            self.request(now, Call::Find { only: None });
+    /// The read of the line with which a leader looks for a successor, if one is due.
+    pub fn advance_search(&mut self, now: Instant, facts: &Facts, requests: &Requests) -> Option<Call> {
+        if facts.link.leading_term().is_none() {
+            self.search_at = now;
+            return None;
         }
+        let is_unchecked = facts.link.proposed_successor().is_some() && self.invitation.is_none();
+        let is_due = self.search_deadline(facts, requests).is_some_and(|at| now >= at);
+        (is_unchecked || is_due).then_some(Call::Find { only: None })
     }
 
-    pub(super) fn switchover_deadline(&self) -> Option<Instant> {
-        self.search_deadline().into_iter().chain(self.invitation_deadline()).min()
+    /// Returns what leadership must be told. Only a candidate that can lead has a key.
+    pub fn on_standbys_found(&mut self, now: Instant, facts: &Facts, mut keys: Vec<CandidateKey>) -> Vec<LockUpdate> {
+        let wait = facts.settings.prefer_after.filter(|_| !facts.link.desired.readiness.is_of_job());
+        let interval = wait.unwrap_or_default() / SEARCHES_PER_WAIT;
+        self.search_at = now.after(interval.min(facts.lease_ttl()).max(SEARCH_INTERVAL_MIN));
+        drop_second_keys(&mut keys);
+        let checked = self.check_successor(now, facts, &others(facts, &keys)).map(LockUpdate::SuccessorChecked);
+        [standbys(facts, &keys)].into_iter().chain(checked).collect()
+    }
+
+    /// `key` is that of the successor, after the invitation. Returns what leadership must be told.
+    pub fn on_invited(&mut self, now: Instant, key: Option<CandidateKey>) -> Option<LockUpdate> {
+        let mut invitation = self.invitation.take()?;
+        // If the candidate has left the line or has registered again, the check begins again with a read of the line.
+        if !key.filter(|key| invitation.is_same_registration(key))?.is_invited() {
+            return Some(LockUpdate::SuccessorChecked(Ok(())));
+        }
+        invitation.ask_again_later(now);
+        self.invitation = Some(invitation);
+        Some(LockUpdate::SuccessorInvited)
+    }
+
+    pub fn deadline(&self, facts: &Facts, requests: &Requests) -> Option<Instant> {
+        let invitation = self.invitation.as_ref().filter(|_| !requests.is_pending(Operation::Invite));
+        self.search_deadline(facts, requests).into_iter().chain(invitation.map(Invitation::due_at)).min()
     }
 
     /// When a leader that seeks a successor reads the line next. A queue shows only whether somebody waits.
-    fn search_deadline(&self) -> Option<Instant> {
-        let is_of_use = match self.link.desired.search {
+    fn search_deadline(&self, facts: &Facts, requests: &Requests) -> Option<Instant> {
+        let is_of_use = match facts.link.desired.search {
             StandbySearch::None | StandbySearch::Passive => false,
-            StandbySearch::Active => !self.is_queue() || self.link.desired.readiness.is_of_job(),
+            StandbySearch::Active => facts.layout().has_ranks() || facts.link.desired.readiness.is_of_job(),
             StandbySearch::AnyStandby => true,
         };
-        let is_needed = is_of_use && self.link.leading_term().is_some();
-        (is_needed && !self.pending.is_pending(Operation::Find)).then_some(self.switchover.search_at)
+        let is_needed = is_of_use && facts.link.leading_term().is_some();
+        (is_needed && !requests.is_pending(Operation::Find)).then_some(self.search_at)
     }
 
-    /// Tells leadership of the other candidates, and returns their keys.
-    pub(super) fn report_standbys<'a>(&mut self, keys: &'a [CandidateKey]) -> Vec<&'a CandidateKey> {
-        let standby = |key: &&CandidateKey| Standby {
-            identity: key.owner().clone(),
-            priority: key.priority(),
-            readiness: key.readiness(),
-            has_worker: key.has_worker(),
-            registration: key.create_revision.0.cast_unsigned(),
-        };
-        let own = self.key_name();
-        let others: Vec<&CandidateKey> = keys.iter().filter(|key| key.identity != own).collect();
-        self.link.notify(LockUpdate::Standbys(others.iter().map(standby).collect()));
-        others
+    /// Whether the proposed successor can lead next. `None` if there is none, or if it must accept an invitation first.
+    fn check_successor(
+        &mut self,
+        now: Instant,
+        facts: &Facts,
+        others: &[&CandidateKey],
+    ) -> Option<Result<(), HandoverRefusal>> {
+        let to = facts.link.proposed_successor().filter(|_| self.invitation.is_none())?;
+        match others.iter().position(|key| key.owner() == to) {
+            None => Some(Err(HandoverRefusal::NotInLine)),
+            Some(1..) if facts.layout().is_queue() => Some(Err(HandoverRefusal::NotNext(others[0].owner().clone()))),
+            Some(place) => {
+                self.invitation = Invitation::of(others[place], now);
+                // If the successor cannot accept, its key must do.
+                self.invitation.is_none().then_some(Ok(()))
+            }
+        }
     }
+}
 
-    /// Only a candidate that can lead has a key.
-    pub(super) fn on_standbys_found(&mut self, now: ClockReading, keys: &[CandidateKey]) {
-        let wait = self.settings.prefer_after.filter(|_| !self.link.desired.readiness.is_of_job());
-        let interval = wait.unwrap_or_default() / SEARCHES_PER_WAIT;
-        self.switchover.search_at = now.boot.after(interval.min(self.lease_ttl()).max(SEARCH_INTERVAL_MIN));
-        let mut keys = keys.to_vec();
-        drop_second_keys(&mut keys);
-        let others = self.report_standbys(&keys);
-        let Some(to) = self.link.proposed_successor().filter(|_| self.switchover.invitation.is_none()) else { return };
-        let result = match others.iter().position(|key| key.owner() == to) {
-            None => Err(HandoverRefusal::NotInLine),
-            Some(1..) if self.is_queue() => Err(HandoverRefusal::NotNext(others[0].owner().clone())),
-            Some(place) => match Invitation::of(others[place], now.boot) {
-                Some(invitation) => return self.switchover.invitation = Some(invitation),
-                // It cannot accept, so its key must do.
-                None => Ok(()),
-            },
-        };
-        self.link.notify(LockUpdate::SuccessorChecked(result));
-    }
+/// The update that tells leadership of the other candidates among these keys.
+pub fn standbys(facts: &Facts, keys: &[CandidateKey]) -> LockUpdate {
+    let standby = |key: &CandidateKey| Standby {
+        identity: key.owner().clone(),
+        priority: key.priority(),
+        readiness: key.readiness(),
+        has_worker: key.has_worker(),
+        registration: key.create_revision.0.cast_unsigned(),
+    };
+    LockUpdate::Standbys(others(facts, keys).into_iter().map(standby).collect())
+}
+
+fn others<'a>(facts: &Facts, keys: &'a [CandidateKey]) -> Vec<&'a CandidateKey> {
+    let own = facts.key_name();
+    keys.iter().filter(|key| key.identity != own).collect()
 }

@@ -12,15 +12,15 @@ mod waits;
 
 use std::time::Duration;
 
-use crate::election::etcd::{Call, ClaimGuard, HeldKey, LockKey, Operation, WatchTarget};
-use crate::election::etcd_lock::EtcdLock;
-use crate::election::etcd_lock::lease::{Lease, LeaseUse};
-use crate::election::etcd_lock::requests::WatchPurpose;
+use crate::election::etcd::{Call, ClaimGuard, HeldKey, LockKey, Operation};
+use crate::election::etcd_lock::facts::Facts;
+use crate::election::etcd_lock::lease::LeaseUse;
+use crate::election::etcd_lock::requests::Requests;
 use crate::election::not_leading::NotLeading;
-use crate::election::notice::{ClaimResult, Notice};
-use crate::ids::{EndpointId, Revision};
+use crate::election::notice::Notice;
+use crate::ids::Revision;
 use crate::protections::Sabotage;
-use crate::time::{ClockReading, Instant};
+use crate::time::Instant;
 use held_key::KnownHeldKey;
 use waits::Waits;
 
@@ -35,195 +35,138 @@ pub struct DeletedLock {
 
 impl DeletedLock {
     /// The revisions of another store say nothing.
-    pub(super) fn forget_store(&mut self) {
+    pub fn forget_store(&mut self) {
         self.held_key = KnownHeldKey::default();
         self.waits.cancel_wait_for_held_key();
     }
-}
 
-impl EtcdLock {
     /// What a claim of this candidate requires and writes besides the lock key.
-    pub fn claim_guard(&self) -> Option<ClaimGuard> {
+    pub fn claim_guard(facts: &Facts) -> Option<ClaimGuard> {
         // The keys of a short lease move to a long one.
-        let ttl = self.last_keep_alive()?.ttl.max(self.lease_ttl());
-        (!Sabotage::NoHeldKey.is_on()).then_some(ClaimGuard { place: self.place()?, ttl })
+        let ttl = facts.lease.last_keep_alive()?.ttl.max(facts.lease_ttl());
+        (!Sabotage::NoHeldKey.is_on()).then_some(ClaimGuard { place: facts.place()?, ttl })
     }
 
-    /// Since when the lock is free for claims. `None` while it is held, or while a `held` key is in the way.
-    pub fn claimable_since(&self) -> Option<Instant> {
-        let is_in_the_way =
-            self.damage.deleted.waits.for_held_key().is_some() || self.held_lease().is_some_and(Lease::has_held_key);
-        let free_since = self.observed_lock.free_since().filter(|_| !is_in_the_way)?;
-        Some(self.damage.deleted.waits.end().map_or(free_since, |from| from.max(free_since)))
-    }
-
-    /// Whether the lock key or the `held` key is attached to this candidate's lease, as far as is known.
-    pub fn has_keys_of_a_term(&self) -> bool {
-        self.holds_lock() || self.held_lease().is_some_and(Lease::has_held_key)
-    }
-
-    /// Whether the `held` key shows that another term came before this lock key, and has not ended in order. Then no
-    /// claim has written the lock key.
-    pub fn follows_a_deleted_lock(&self, lock: &LockKey) -> bool {
-        let known = &self.damage.deleted.held_key;
-        known.is_known_for(lock) && known.current().is_some_and(|held| held.create_revision < lock.create_revision)
-    }
-
-    pub fn on_held_key_read(&mut self, now: ClockReading, at: Revision, held: Option<HeldKey>) {
-        if !self.damage.deleted.held_key.on_read(at, held) {
-            return;
-        }
-        self.damage.deleted.waits.on_held_key_read(now.boot, at, held);
-        if let Some((held, lease)) = held.zip(self.held_lease_mut())
-            && held.lease == Some(lease.id())
-        {
-            lease.on_held_key_seen(held.create_revision);
-        }
-    }
-
-    /// A lock key without a lease is no term. A watch does not show the `held` key, so a waiting candidate reads it.
-    pub fn note_other_term(&mut self, now: ClockReading) {
-        let Some(lock) = self.observed_lock.lock().filter(|lock| lock.lease.is_some() && !self.holds_lock()) else {
-            return;
-        };
-        let is_new = self.damage.deleted.held_key.on_other_term(lock.create_revision);
-        if is_new && self.damage.deleted.waits.is_for_unknown_lease(now.boot) {
-            self.reads.read_by(now.boot);
-        }
+    /// Whether another leader's `held` key has refused a claim, and is still there.
+    pub const fn waits_for_held_key(&self) -> bool {
+        self.waits.for_held_key().is_some()
     }
 
     /// Whether this candidate may not claim, even if a leader releases the lock for it.
     pub const fn waits_for_own_key(&self) -> bool {
-        self.damage.deleted.waits.after_own_key().is_some()
+        self.waits.after_own_key().is_some()
     }
 
-    /// A lock key with this candidate's lease came with a `held` key, which only this candidate removes at once.
-    pub fn note_own_claim(&mut self) {
-        let Some(lease) = self.held_lease().filter(|lease| !self.is_queue() && !lease.has_held_key()) else { return };
-        let own = self.observed_lock.attached_to(lease.id()).filter(|lock| !self.follows_a_deleted_lock(lock));
-        if let Some((token, lease)) = own.map(|lock| lock.create_revision).zip(self.held_lease_mut()) {
-            lease.on_held_key_seen(token);
+    /// From when the lock counts as free for claims. `None` while it is held.
+    pub fn claimable_from(&self, facts: &Facts) -> Option<Instant> {
+        let free_since = facts.observed_lock.free_since()?;
+        Some(self.waits.end().map_or(free_since, |from| from.max(free_since)))
+    }
+
+    /// Whether the `held` key shows that another term came before this lock key, and has not ended in order. Then no
+    /// claim has written the lock key.
+    pub fn is_after_deletion(&self, lock: &LockKey) -> bool {
+        self.held_key.is_known_for(lock)
+            && self.held_key.current().is_some_and(|held| held.create_revision < lock.create_revision)
+    }
+
+    /// Returns `false` if a newer read is known.
+    pub fn on_held_key_read(&mut self, now: Instant, at: Revision, held: Option<HeldKey>) -> bool {
+        let is_newest = self.held_key.on_read(at, held);
+        if is_newest {
+            self.waits.on_held_key_read(now, at, held);
         }
+        is_newest
     }
 
-    /// etcd has refused a claim although the lock key is missing. `held` is what the same transaction has read.
-    pub fn on_claim_refused(&mut self, now: ClockReading, guard: Option<ClaimGuard>, held: Option<HeldKey>) {
-        self.report(Notice::ClaimFinished(if held.is_some() { ClaimResult::Lost } else { ClaimResult::LeaseGone }));
-        let Some(held) = held else {
-            if guard.map(|guard| guard.place) == self.place() {
-                self.own_key.forget();
-            }
-            return;
-        };
-        let is_own = held.lease.is_some_and(|id| self.has_lease(id));
-        if !is_own
-            && self.damage.deleted.held_key.current() == Some(held)
-            && self.damage.deleted.waits.for_held_key().is_none()
-        {
-            let wait = if Sabotage::NoHeldWait.is_on() { Duration::ZERO } else { held.ttl };
-            self.damage.deleted.waits.wait_for_held_key(held, now.boot.after(wait));
-            self.report(Notice::LockKeyDeleted { wait });
+    /// Returns whether this waiting candidate must read the `held` key of a new term, which a watch does not show. A lock
+    /// key without a lease is no term.
+    pub fn on_lock_observed(&mut self, now: Instant, facts: &Facts) -> bool {
+        let of_other = facts.lock_key().filter(|lock| lock.lease.is_some() && !facts.holds_lock());
+        of_other.is_some_and(|lock| self.held_key.on_other_term(lock.create_revision))
+            && self.waits.is_for_unknown_lease(now)
+    }
+
+    /// The `create_revision` of the `held` key that came with this candidate's lock key, if its lease does not know it yet.
+    /// Only this candidate removes that key at once.
+    pub fn new_own_held_key(&self, facts: &Facts) -> Option<Revision> {
+        let is_new = facts.layout().has_held_key() && !facts.lease.has_held_key();
+        facts
+            .attached_lock_key()
+            .filter(|lock| is_new && !self.is_after_deletion(lock))
+            .map(|lock| lock.create_revision)
+    }
+
+    /// This `held` key has refused a claim although the lock key is missing. Returns the notice of a new wait.
+    pub fn on_claim_refused(&mut self, now: Instant, facts: &Facts, held: HeldKey) -> Option<Notice> {
+        let is_own = held.lease.is_some_and(|id| facts.lease.is(id));
+        if is_own || self.held_key.current() != Some(held) || self.waits_for_held_key() {
+            return None;
         }
+        let wait = if Sabotage::NoHeldWait.is_on() { Duration::ZERO } else { held.ttl };
+        self.waits.wait_for_held_key(held, now.after(wait));
+        Some(Notice::LockKeyDeleted { wait })
     }
 
-    /// This candidate has registered again with the same lease, because somebody had deleted its key.
-    pub fn on_own_key_deleted(&mut self, now: ClockReading, registered: Revision) {
+    /// This candidate has registered again with the same lease, because somebody had deleted its key. Returns the notice
+    /// of a standby's wait.
+    pub fn on_own_key_deleted(&mut self, now: Instant, facts: &Facts, registered: Revision) -> Option<Notice> {
         // The deputy's release deletes the key of its leader, which must not keep that one from leading for a long lease.
-        if self.is_queue() || self.lease_use() == Some(LeaseUse::LedWithDeputy) || Sabotage::NoOwnKeyWait.is_on() {
-            return;
+        let led_with_deputy = facts.lease.usage() == Some(LeaseUse::LedWithDeputy);
+        if !facts.layout().has_held_key() || led_with_deputy || Sabotage::NoOwnKeyWait.is_on() {
+            return None;
         }
-        let granted = self.last_keep_alive().map(|keep_alive| keep_alive.ttl);
-        let known = &self.damage.deleted.held_key;
-        let longest = granted.into_iter().chain(known.last_ttl()).fold(self.lease_ttl(), Duration::max);
-        let wait =
-            self.damage.deleted.waits.on_own_key_deleted(now.boot, registered, longest, !known.has_missed_a_term());
-        if self.link.term().is_none() {
-            self.report(Notice::OwnKeyDeleted { wait });
-        }
+        let granted = facts.lease.last_keep_alive().map(|keep_alive| keep_alive.ttl);
+        let longest = granted.into_iter().chain(self.held_key.last_ttl()).fold(facts.lease_ttl(), Duration::max);
+        let wait = self.waits.on_own_key_deleted(now, registered, longest, !self.held_key.has_missed_a_term());
+        facts.link.term().is_none().then_some(Notice::OwnKeyDeleted { wait })
     }
 
     /// The awaited `held` key does not exist any more.
-    pub fn on_held_key_gone(&mut self, now: ClockReading) {
-        self.damage.deleted.waits.on_held_key_gone(now.boot);
+    pub fn on_held_key_gone(&mut self, now: Instant) {
+        self.waits.on_held_key_gone(now);
     }
 
-    /// This candidate has deleted the keys of its term with this `create_revision`.
-    pub fn on_own_held_key_deleted(&mut self, now: ClockReading, token: Revision) {
-        if self.held_lease_mut().is_some_and(|lease| lease.on_held_key_deleted(token)) {
-            self.damage.deleted.waits.wait_until(now.boot);
-        }
+    /// This candidate has deleted the `held` key of its own term.
+    pub fn on_own_held_key_deleted(&mut self, now: Instant) {
+        self.waits.wait_until(now);
     }
 
-    pub fn advance_deleted_lock(&mut self, now: ClockReading) {
-        self.damage.deleted.waits.expire(now.boot);
-        if !self.holds_lock() {
-            self.pending.give_up(Operation::Hold);
+    /// Ends the waits that are over. Returns the delete of another leader's `held` key, while one is due.
+    pub fn advance(&mut self, now: Instant, facts: &Facts) -> Option<Call> {
+        self.waits.expire(now);
+        if !facts.link.is_standing_by() {
+            self.waits.cancel_wait_for_held_key();
         }
-        if !self.link.is_standing_by() {
-            self.damage.deleted.waits.cancel_wait_for_held_key();
-        }
-        match self.damage.deleted.waits.for_held_key() {
-            Some((held, until)) if now.boot >= until => self.request(now, Call::DeleteHeld(held)),
-            Some(_) | None => self.pending.give_up(Operation::DeleteHeld),
-        }
-        let is_left_behind =
-            self.link.is_standing_by() && !self.must_keep_keys() && self.pending_move_target().is_none();
-        if let Some(lease) = self.held_lease().filter(|_| is_left_behind)
-            && let Some(create_revision) = lease.held_key_revision()
-            && self.observed_lock.attached_to(lease.id()).is_none()
-            && self.observed_lock.is_known()
-        {
-            self.delete_lock(now, create_revision, lease.id());
-        }
+        self.waits.for_held_key().filter(|(_, until)| now >= *until).map(|(held, _)| Call::DeleteHeld(held))
     }
 
-    /// Writes the `held` key if a leader's confirm has just shown that it is missing. Somebody may have deleted it, and
-    /// a term that Bellwether 0.3 has begun has none.
-    pub fn restore_held_key(&mut self, now: ClockReading) {
-        let is_possible = !self.damage.deleted.is_denied && !self.is_queue() && !Sabotage::NoHeldKey.is_on();
-        if is_possible
-            && self.must_confirm()
-            && self.damage.deleted.held_key.current().is_none()
-            && let Some(lock) = self.observed_lock.lock().filter(|lock| self.is_own_lock_key(lock))
-            && self.damage.deleted.held_key.is_known_for(lock)
-            && let Some((lease, keep_alive)) =
-                self.held_lease().and_then(|lease| Some((lease.id(), lease.keep_alives.last()?)))
-        {
-            self.request(now, Call::Hold { lease, token: lock.create_revision, ttl: keep_alive.ttl });
-        }
+    /// The write of the `held` key, if a leader's confirm has just shown that somebody has deleted it.
+    pub fn held_key_write(&self, facts: &Facts) -> Option<Call> {
+        let is_possible = !self.is_denied && facts.layout().has_held_key() && !Sabotage::NoHeldKey.is_on();
+        let lock = facts.lock_key().filter(|lock| is_possible && facts.is_own_lock_key(lock))?;
+        let is_missing = self.held_key.current().is_none() && self.held_key.is_known_for(lock);
+        let (lease, ttl) = (facts.lease.id()?, facts.lease.last_keep_alive()?.ttl);
+        is_missing.then_some(Call::Hold { lease, token: lock.create_revision, ttl })
     }
 
-    pub const fn on_hold_response(&mut self, is_permitted: bool) {
-        self.damage.deleted.is_denied = !is_permitted;
+    pub const fn on_held_key_written(&mut self, is_permitted: bool) {
+        self.is_denied = !is_permitted;
     }
 
-    /// Watches the `held` key while this candidate waits for it.
-    pub fn watch_held_key(&mut self, endpoint: EndpointId, acknowledge_by: Instant) {
-        match self.damage.deleted.waits.for_held_key().and(self.damage.deleted.held_key.read_at()) {
-            Some(at) => {
-                self.watches.open(WatchPurpose::Held, endpoint, WatchTarget::Held, at, acknowledge_by, &mut self.out);
-            }
-            None => self.watches.close(WatchPurpose::Held, &mut self.out),
-        }
+    /// While this candidate waits for the `held` key: the revision after which it watches that key.
+    pub fn watch_after(&self) -> Option<Revision> {
+        self.waits.for_held_key().and(self.held_key.read_at())
     }
 
-    pub fn deleted_lock_deadline(&self) -> Option<Instant> {
-        let awaited =
-            self.damage.deleted.waits.for_held_key().filter(|_| !self.pending.is_pending(Operation::DeleteHeld));
-        awaited
-            .map(|(_, until)| until)
-            .into_iter()
-            .chain(self.damage.deleted.waits.after_own_key().and(self.damage.deleted.waits.end()))
-            .min()
+    pub fn deadline(&self, requests: &Requests) -> Option<Instant> {
+        let awaited = self.waits.for_held_key().filter(|_| !requests.is_pending(Operation::DeleteHeld));
+        awaited.map(|(_, until)| until).into_iter().chain(self.waits.after_own_key().and(self.waits.end())).min()
     }
 
     /// Why this candidate does not claim although the lock key is missing.
-    pub fn wait_after_deletion(&self) -> Option<NotLeading> {
-        let wait = self.damage.deleted.waits.for_held_key().map(|(held, _)| held.ttl).or(self
-            .damage
-            .deleted
-            .waits
-            .after_own_key())?;
+    pub fn not_leading(&self) -> Option<NotLeading> {
+        let wait = self.waits.for_held_key().map(|(held, _)| held.ttl).or(self.waits.after_own_key())?;
         Some(NotLeading::KeyDeleted { wait })
     }
 }

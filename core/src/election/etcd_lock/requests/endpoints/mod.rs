@@ -170,7 +170,7 @@ impl EndpointPool {
     }
 
     /// The endpoint has responded to a probe, and can hold a lock.
-    pub(super) fn mark_probed(&mut self, now: Instant, id: EndpointId) {
+    pub fn mark_probed(&mut self, now: Instant, id: EndpointId) {
         let endpoint = &mut self.list[id.0];
         if !endpoint.is_known {
             endpoint.is_known = true;
@@ -194,6 +194,10 @@ impl EndpointPool {
     /// The highest revision in this endpoint's responses. Its linearizable responses are never below it.
     pub fn revision(&self, id: EndpointId) -> Revision {
         self.list[id.0].revision
+    }
+
+    pub fn revisions(&self) -> Vec<Revision> {
+        self.list.iter().map(|endpoint| endpoint.revision).collect()
     }
 
     pub fn note_revision(&mut self, id: EndpointId, revision: Revision) {

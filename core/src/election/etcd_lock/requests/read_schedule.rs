@@ -1,5 +1,7 @@
 //! When to read the lock and the line again.
 
+use std::time::Duration;
+
 use crate::backoff::Backoff;
 use crate::random::Random;
 use crate::time::Instant;
@@ -11,11 +13,12 @@ pub struct ReadSchedule {
     due_at: Instant,
     is_backing_off: bool,
     backoff: Backoff,
+    keepalive_interval: Duration,
 }
 
 impl ReadSchedule {
-    pub const fn new(now: Instant) -> Self {
-        Self { due_at: now, is_backing_off: false, backoff: Backoff::STORE }
+    pub const fn new(now: Instant, keepalive_interval: Duration) -> Self {
+        Self { due_at: now, is_backing_off: false, backoff: Backoff::STORE, keepalive_interval }
     }
 
     /// With `is_needed`, the lock or the candidate ahead is unknown, so only a backoff delays the read.
@@ -23,7 +26,7 @@ impl ReadSchedule {
         now >= self.due_at || (is_needed && !self.is_backing_off)
     }
 
-    pub(super) const fn due_at(&self) -> Instant {
+    pub const fn due_at(&self) -> Instant {
         self.due_at
     }
 
@@ -39,6 +42,11 @@ impl ReadSchedule {
     /// The next read is at this instant at the latest.
     pub fn read_by(&mut self, at: Instant) {
         self.due_at = self.due_at.min(at);
+    }
+
+    /// The next read is within one keep-alive interval.
+    pub fn read_soon(&mut self, now: Instant) {
+        self.read_by(now.after(self.keepalive_interval));
     }
 
     /// Notes a successful read. The backoff is reset if the read agrees with a watch that has not failed meanwhile.

@@ -20,10 +20,6 @@ pub enum Ahead {
 }
 
 impl Ahead {
-    pub fn is(&self, other: &Identity) -> bool {
-        matches!(self, Self::Candidate { identity, .. } if identity == other)
-    }
-
     /// Whether the candidate ahead also registered before `place`.
     pub fn registered_before(&self, place: Revision) -> bool {
         matches!(self, Self::Candidate { create_revision, .. } if *create_revision < place)

@@ -1,7 +1,6 @@
 //! What this candidate has seen of its store. A store that contradicts it was wiped or restored.
 
 use crate::election::etcd::LockKey;
-use crate::election::etcd_lock::requests::EndpointPool;
 use crate::ids::{EndpointId, LeaseId, Revision};
 
 /// The highest revision and the newest lock key that this candidate has seen.
@@ -41,9 +40,10 @@ impl SeenLock {
 }
 
 impl History {
-    pub(super) const EMPTY: Self = Self { revision: Revision(0), lock: SeenLock::NONE, lost: None };
+    pub const EMPTY: Self = Self { revision: Revision(0), lock: SeenLock::NONE, lost: None };
 
-    /// The highest revision in any header from this candidate's store.
+    /// The highest revision in any header from this candidate's store. A linearizable response with a lower one comes
+    /// from a store that was reset.
     pub const fn revision(&self) -> Revision {
         self.revision
     }
@@ -53,12 +53,12 @@ impl History {
     }
 
     /// The store was reset, and counts on from this revision.
-    pub(super) const fn restart_at(&mut self, revision: Revision) {
+    pub const fn restart_at(&mut self, revision: Revision) {
         self.revision = revision;
     }
 
     /// Notes the lock key at revision `at`. If it contradicts the newest one, the error is the token of that one.
-    pub(super) fn note_lock(&mut self, at: Revision, lock: &LockKey) -> Result<(), Revision> {
+    pub fn note_lock(&mut self, at: Revision, lock: &LockKey) -> Result<(), Revision> {
         // A late response shows an earlier state.
         if at < self.lock.at {
             return Ok(());
@@ -71,22 +71,21 @@ impl History {
     }
 
     /// Forgets what may have come from another store. A loss stays known.
-    pub(super) const fn forget_store(&mut self) {
+    pub const fn forget_store(&mut self) {
         (self.revision, self.lock) = (Revision(0), SeenLock::NONE);
     }
 
-    /// The store has lost this history.
-    pub(super) fn lose(&mut self, endpoints: &EndpointPool) {
-        let revisions = endpoints.ids().map(|id| endpoints.revision(id)).collect();
+    /// The store has lost this history. `revisions` has the highest revision of each endpoint.
+    pub fn lose(&mut self, revisions: Vec<Revision>) {
         self.lost = Some(LostHistory { revisions, lock: self.lock });
     }
 
-    pub(super) const fn is_lost(&self) -> bool {
+    pub const fn is_lost(&self) -> bool {
         self.lost.is_some()
     }
 
     /// Whether a read at revision `at` contradicts what the same endpoint had shown before the loss was found.
-    pub(super) fn is_loss_proven(&self, endpoint: EndpointId, at: Revision, lock: Option<&LockKey>) -> bool {
+    pub fn is_loss_proven(&self, endpoint: EndpointId, at: Revision, lock: Option<&LockKey>) -> bool {
         let Some(lost) = &self.lost else { return false };
         at < lost.revisions[endpoint.0] || lock.is_some_and(|lock| lost.lock.contradicts(lock))
     }

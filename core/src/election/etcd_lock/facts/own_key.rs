@@ -92,7 +92,7 @@ impl OwnKey {
     }
 
     /// Another process has registered this identity, with the lease `by`. Returns when that lease was first seen there.
-    pub(super) fn on_identity_taken(&mut self, now: Instant, by: Option<LeaseId>, retry_at: Instant) -> Instant {
+    pub fn on_identity_taken(&mut self, now: Instant, by: Option<LeaseId>, retry_at: Instant) -> Instant {
         let since = self.taken_by.filter(|(lease, _)| *lease == by).map_or(now, |(_, since)| since);
         self.state = Registration::Taken { retry_at };
         self.taken_by = Some((by, since));
