@@ -1,33 +1,25 @@
 //! The state of one HTTP connection: its time limits, and its responses until they have been written to the socket.
-//!
-//! A connection is *detached* while hyper does not serve it, for example during a long poll (see `detached.rs`).
 
 use std::convert::Infallible;
-use std::future::{Pending, pending, poll_fn};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::future::{pending, poll_fn};
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
 use axum::Extension;
-use axum::body::Body;
-use axum::http::Response;
-use futures_util::FutureExt as _;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Instant as TimerInstant;
 
-use super::detached::{Detached, Resumed, WaitingTake};
+use super::event_source::Events;
 use super::limits::Limits;
 use super::listener::Peer;
+use super::ordinary_connections::{OrdinaryConnections, OrdinarySlot};
 use super::push_slots::PushSlot;
 use super::shared::Shared;
 use super::snapshot::Leading;
-use super::valid_responses::{ResponseGuard, ValidResponses};
+use super::valid_responses::ResponseGuard;
 use crate::ids::Term;
 use crate::time::Instant;
-
-/// So many connections of a listener keep HTTP's buffers of about 20 KiB between their requests. That spares each poll
-/// their allocation. With more connections, each gives them back after its answer, and while it waits for the store.
-const BUFFERED_CONNECTIONS_MAX: usize = 64;
 
 /// The state of one connection. Its socket, its request handler, its time limit and the accept loop share it.
 #[derive(Debug)]
@@ -35,6 +27,7 @@ pub(super) struct Connection {
     peer: Peer,
     shared: Arc<Shared>,
     limits: Limits,
+    ordinary_connections: OrdinaryConnections,
     progress: Mutex<ConnectionProgress>,
 }
 
@@ -50,62 +43,28 @@ struct ConnectionProgress {
     unsent: Vec<ResponseGuard>,
     /// The permit of a list that hyper has not taken completely yet.
     unsent_list: Option<OwnedSemaphorePermit>,
-    /// Whether the socket has refused a write since hyper's buffer was last empty.
-    is_blocked: bool,
-    /// Wakes the next response when that buffer is empty.
+    /// Whether hyper has a complete response that it may not have written to the socket yet.
+    has_unsent: bool,
+    /// Wakes the next response when hyper has written the earlier ones.
     next_response: Option<Waker>,
     /// The term of the oldest unsent response that says that this sidecar leads.
     leading_term: Option<Term>,
-    /// The long poll, event stream or idle wait that is about to take the connection over from hyper.
-    detached: Option<Detached>,
-    /// Whether all earlier responses have been written to the socket, so that `detached` may take over.
-    can_detach: bool,
+    /// The event stream that is about to take the socket over from hyper.
+    event_stream: Option<Box<Events>>,
     budget: Budget,
-    /// Set when the connection returns from a detached wait, and hyper is about to read the waiting request again.
-    resumed: Option<Resumed>,
 }
 
 /// Which of the two connection limits a connection counts towards.
 #[derive(Debug)]
 enum Budget {
     /// The listener's limit for connections that serve plain requests.
-    Ordinary { slot: OrdinarySlot, waits_for_store: bool },
-    /// The process-wide limit for event streams and long polls.
+    Ordinary { _slot: OrdinarySlot },
+    /// The process-wide limit for event streams and waiting requests.
     Push { _slot: PushSlot },
 }
 
-/// Counts a listener's ordinary connections, which are those that serve neither an event stream nor a waiting request.
-#[derive(Clone, Debug, Default)]
-pub(super) struct OrdinaryConnections(Arc<AtomicUsize>);
-
-/// Counts as one connection in [`OrdinaryConnections`] until it is dropped.
-#[derive(Debug)]
-pub(super) struct OrdinarySlot(OrdinaryConnections);
-
-impl OrdinaryConnections {
-    pub(super) fn take(&self) -> OrdinarySlot {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        OrdinarySlot(self.clone())
-    }
-
-    fn count(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    /// Whether they are too many to keep HTTP's buffers.
-    pub(super) fn are_crowded(&self) -> bool {
-        self.count() > BUFFERED_CONNECTIONS_MAX
-    }
-}
-
-impl Drop for OrdinarySlot {
-    fn drop(&mut self) {
-        self.0.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 /// What the connection waits for. Each phase has a time limit.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 enum ConnectionPhase {
     /// The connection waits for its first request, or for the rest of a request.
     Head { since: TimerInstant },
@@ -113,10 +72,22 @@ enum ConnectionPhase {
     Response { since: TimerInstant },
     /// The connection waits for the first byte of its next request.
     Idle { since: TimerInstant },
+    /// A handler is in [`PendingResponse::wait`], and limits the time itself.
+    Waiting {
+        /// How many bytes the client has sent during the wait.
+        received: usize,
+        /// Present if the handler can respond before its wait is over.
+        interrupt: Option<Arc<Notify>>,
+    },
 }
 
 impl Connection {
-    pub(super) fn new(peer: Peer, shared: Arc<Shared>, limits: Limits, slot: OrdinarySlot) -> Arc<Self> {
+    pub(super) fn new(
+        peer: Peer,
+        shared: Arc<Shared>,
+        limits: Limits,
+        ordinary_connections: OrdinaryConnections,
+    ) -> Arc<Self> {
         let now = timer_now();
         let progress = ConnectionProgress {
             phase: ConnectionPhase::Head { since: now },
@@ -124,15 +95,13 @@ impl Connection {
             open: 0,
             unsent: Vec::new(),
             unsent_list: None,
-            is_blocked: false,
+            has_unsent: false,
             next_response: None,
             leading_term: None,
-            detached: None,
-            can_detach: false,
-            budget: Budget::Ordinary { slot, waits_for_store: false },
-            resumed: None,
+            event_stream: None,
+            budget: Budget::Ordinary { _slot: ordinary_connections.take() },
         };
-        Arc::new(Self { peer, shared, limits, progress: Mutex::new(progress) })
+        Arc::new(Self { peer, shared, limits, ordinary_connections, progress: Mutex::new(progress) })
     }
 
     pub(super) fn peer(&self) -> Peer {
@@ -148,16 +117,14 @@ impl Connection {
     pub(super) fn closing_order(&self) -> Option<(bool, TimerInstant)> {
         let progress = self.progress();
         match progress.budget {
-            Budget::Ordinary { waits_for_store, .. } => {
-                Some((waits_for_store || progress.open > 0, progress.last_request))
-            }
+            Budget::Ordinary { .. } => Some((progress.open > 0, progress.last_request)),
             Budget::Push { .. } => None,
         }
     }
 
     /// Starts the response to a request that has been read completely. Call this before reading the view, because it
-    /// takes the guard. `responses` is `None` if no release of the lock has to wait for the response.
-    pub(super) fn begin(self: &Arc<Self>, responses: Option<&Arc<ValidResponses>>) -> PendingResponse {
+    /// takes the guard, unless no release of the lock has to wait for the response.
+    pub(super) fn begin(self: &Arc<Self>, needs_guard: bool) -> PendingResponse {
         let now = timer_now();
         let mut progress = self.progress();
         progress.phase = match progress.phase {
@@ -165,25 +132,24 @@ impl Connection {
             ConnectionPhase::Head { since } | ConnectionPhase::Response { since } => {
                 ConnectionPhase::Response { since }
             }
-            ConnectionPhase::Idle { .. } => ConnectionPhase::Response { since: now },
+            ConnectionPhase::Idle { .. } | ConnectionPhase::Waiting { .. } => ConnectionPhase::Response { since: now },
         };
         progress.last_request = now;
         progress.open += 1;
-        // A new request cancels the plan to detach the connection after the previous response.
-        (progress.detached, progress.can_detach) = (None, false);
         drop(progress);
-        PendingResponse { connection: Arc::clone(self), guard: responses.map(ValidResponses::guard) }
+        let guard = needs_guard.then(|| self.shared.valid_responses().guard());
+        PendingResponse { connection: Arc::clone(self), guard: Mutex::new(guard) }
     }
 
     /// Completes when the current phase has exceeded its time limit.
     pub(super) async fn overdue(&self) {
         loop {
-            let deadline = self.deadline();
-            if deadline <= timer_now() {
+            let (now, deadline) = (timer_now(), self.deadline());
+            if deadline <= now {
                 return;
             }
             // A new phase may bring an earlier deadline, so never sleep for longer than the shortest time limit.
-            tokio::time::sleep_until(deadline.min(timer_now() + self.limits.shortest())).await;
+            tokio::time::sleep_until(deadline.min(now + self.limits.shortest())).await;
         }
     }
 
@@ -192,60 +158,35 @@ impl Connection {
             ConnectionPhase::Head { since } => since + self.limits.head,
             ConnectionPhase::Response { since } => since + self.limits.request,
             ConnectionPhase::Idle { since } => since + self.limits.idle,
+            // This deadline moves with the clock, so it never passes.
+            ConnectionPhase::Waiting { .. } => timer_now() + self.limits.idle,
         }
     }
 
-    /// Returns what takes the connection over from hyper, but only once all earlier responses have been written.
-    pub(super) fn take_detached(&self) -> Option<Detached> {
-        let mut progress = self.progress();
-        if !std::mem::take(&mut progress.can_detach) {
-            return None;
-        }
-        progress.detached.take()
+    pub(super) fn take_event_stream(&self) -> Option<Box<Events>> {
+        self.progress().event_stream.take()
     }
 
-    /// Moves a connection that has just been detached to the limit for event streams and long polls.
-    pub(super) fn on_detach(&self, slot: PushSlot) {
-        self.flushed();
-        self.progress().budget = Budget::Push { _slot: slot };
-    }
-
-    /// The same for a connection that stays an ordinary one, and must not count as idle.
-    pub(super) fn on_wait_for_store(&self) {
-        self.flushed();
-        if let Budget::Ordinary { waits_for_store, .. } = &mut self.progress().budget {
-            *waits_for_store = true;
+    pub(super) fn bytes_arrived(&self, count: usize) {
+        match &mut self.progress().phase {
+            phase @ ConnectionPhase::Idle { .. } => *phase = ConnectionPhase::Head { since: timer_now() },
+            ConnectionPhase::Waiting { received, .. } => *received += count,
+            ConnectionPhase::Head { .. } | ConnectionPhase::Response { .. } => {}
         }
     }
 
-    /// Returns a detached connection to hyper, which reads the waiting request again. Returns whether the listener has
-    /// room for another ordinary connection. If not, the connection keeps its [`PushSlot`] and must close after the
-    /// response, so that it does not push out another connection.
-    pub(super) fn resume(&self, resumed: Resumed, ordinary_connections: &OrdinaryConnections) -> bool {
-        let mut progress = self.progress();
-        progress.phase = ConnectionPhase::Head { since: timer_now() };
-        progress.resumed = Some(resumed);
-        if let Budget::Ordinary { waits_for_store, .. } = &mut progress.budget {
-            *waits_for_store = false;
-            return true;
-        }
-        let has_room = ordinary_connections.count() < self.limits.connections;
-        if has_room {
-            progress.budget = Budget::Ordinary { slot: ordinary_connections.take(), waits_for_store: false };
-        }
-        has_room
+    /// How many bytes the client has sent since its request began to wait. `None` if no request waits.
+    pub(super) fn received_during_wait(&self) -> Option<usize> {
+        if let ConnectionPhase::Waiting { received, .. } = self.progress().phase { Some(received) } else { None }
     }
 
-    /// Returns the state of the current request if the request is returning from a detached wait.
-    pub(super) fn take_resumed(&self) -> Option<Resumed> {
-        self.progress().resumed.take()
-    }
-
-    pub(super) fn bytes_arrived(&self) {
-        let mut progress = self.progress();
-        if let ConnectionPhase::Idle { .. } = progress.phase {
-            progress.phase = ConnectionPhase::Head { since: timer_now() };
-        }
+    /// Makes the waiting handler respond now. If the handler cannot do that, the error must close the connection.
+    pub(super) fn interrupt_wait(&self) -> io::Result<()> {
+        let ConnectionPhase::Waiting { interrupt: Some(interrupt), .. } = &self.progress().phase else {
+            return Err(io::Error::other("the client sent too much while its request waited"));
+        };
+        interrupt.notify_one();
+        Ok(())
     }
 
     /// Whether an unsent response says that this candidate leads a term that it no longer leads, and so must not be
@@ -263,11 +204,6 @@ impl Connection {
         self.progress().leading_term = term;
     }
 
-    /// Call this when the socket has refused a write.
-    pub(super) fn blocked(&self) {
-        self.progress().is_blocked = true;
-    }
-
     /// Whether this connection has a list to send, while a request for another one would have to wait.
     pub(super) fn delays_other_lists(&self) -> bool {
         self.progress().unsent_list.is_some() && self.shared.lists.available_permits() == 0
@@ -277,15 +213,10 @@ impl Connection {
     pub(super) fn flushed(&self) {
         let mut progress = self.progress();
         let sent = std::mem::take(&mut progress.unsent);
-        progress.is_blocked = false;
+        progress.has_unsent = false;
         if let Some(next) = progress.next_response.take() {
             next.wake();
         }
-        progress.can_detach = match progress.detached {
-            Some(Detached::Idle) => progress.open == 0,
-            Some(_) => true,
-            None => false,
-        };
         if progress.open == 0 {
             progress.leading_term = None;
             if let ConnectionPhase::Response { .. } = progress.phase {
@@ -297,8 +228,7 @@ impl Connection {
     }
 
     fn progress(&self) -> MutexGuard<'_, ConnectionProgress> {
-        // No critical section can fail half-way, so the state is consistent even if the mutex is poisoned.
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.progress)
     }
 }
 
@@ -306,7 +236,7 @@ impl Connection {
 #[derive(Debug)]
 pub(super) struct PendingResponse {
     connection: Arc<Connection>,
-    guard: Option<ResponseGuard>,
+    guard: Mutex<Option<ResponseGuard>>,
 }
 
 impl PendingResponse {
@@ -314,12 +244,12 @@ impl PendingResponse {
         self.connection.peer
     }
 
-    /// Completes when no earlier response waits for room in the socket. hyper would collect any number of responses
-    /// that have no body.
-    pub(super) fn wait_for_room(&self) -> impl Future<Output = ()> {
+    /// Completes when all earlier responses have been written to the socket. hyper would collect any number of
+    /// responses that have no body.
+    pub(super) fn wait_for_earlier_responses(&self) -> impl Future<Output = ()> {
         poll_fn(|cx| {
             let mut progress = self.connection.progress();
-            if !progress.is_blocked {
+            if !progress.has_unsent {
                 return Poll::Ready(());
             }
             progress.next_response = Some(cx.waker().clone());
@@ -335,35 +265,67 @@ impl PendingResponse {
     /// Records that the response says that this candidate leads `term`, and that clients may rely on it until `expiry`.
     /// The response is not sent if the candidate stops leading that term. Call this before returning the response.
     pub(super) fn record_leading(&self, expiry: Instant, term: Term) {
-        if let Some(guard) = &self.guard {
+        if let Some(guard) = &*lock(&self.guard) {
             guard.record_expiry(expiry);
         }
         // If several responses are unsent, the first one has the oldest term.
         self.connection.progress().leading_term.get_or_insert(term);
     }
 
-    /// Lets `detached` take the connection over as soon as all earlier responses have been written. The returned future
-    /// never completes: the calling handler and its guard are dropped together with hyper's state.
-    pub(super) fn detach(&self, detached: Detached) -> Pending<Infallible> {
-        self.connection.progress().detached = Some(detached);
-        pending()
+    /// Awaits `event`, which may take minutes and must limit its own time. Read the view only after this call, because
+    /// the response has no guard during the wait, so that it does not delay a release.
+    ///
+    /// The connection meanwhile counts towards the limit of `slot`, so that waiting requests never push out an ordinary
+    /// connection. The handler is dropped if the client hangs up, or sends too much (see [`Self::interrupted`]).
+    pub(super) async fn wait<T>(&self, slot: PushSlot, event: impl Future<Output = T>) -> T {
+        let had_guard = self.leave_ordinary_connections(slot).await;
+        self.connection.progress().phase = ConnectionPhase::Waiting { received: 0, interrupt: None };
+        let output = event.await;
+        self.end_wait(had_guard);
+        output
     }
 
-    /// Waits for a response that may need the store. In a crowd, the connection is detached meanwhile. The response
-    /// must limit its own time, and must not say who leads.
-    pub(super) async fn wait_for_store(&self, mut waiting: WaitingTake) -> Response<Body> {
-        if !matches!(&self.connection.progress().budget, Budget::Ordinary { slot, .. } if slot.0.are_crowded()) {
-            return waiting.response.await;
-        }
-        match (&mut waiting.response).now_or_never() {
-            Some(response) => response,
-            None => match self.detach(Detached::WaitingForStore(waiting)).await {},
+    /// Moves the connection to the limit of `slot`, and drops the guard. Returns whether there was a guard.
+    async fn leave_ordinary_connections(&self, slot: PushSlot) -> bool {
+        // An unsent response needs its time limit, and the check of its term before each write.
+        self.wait_for_earlier_responses().await;
+        let mut progress = self.connection.progress();
+        progress.leading_term = None;
+        progress.budget = Budget::Push { _slot: slot };
+        lock(&self.guard).take().is_some()
+    }
+
+    fn end_wait(&self, needs_guard: bool) {
+        let Connection { shared, limits, ordinary_connections, .. } = &*self.connection;
+        *lock(&self.guard) = needs_guard.then(|| shared.valid_responses().guard());
+        let (now, mut progress) = (timer_now(), self.connection.progress());
+        progress.phase = ConnectionPhase::Response { since: now };
+        progress.last_request = now;
+        if ordinary_connections.count() < limits.connections {
+            progress.budget = Budget::Ordinary { _slot: ordinary_connections.take() };
         }
     }
 
-    /// Detaches the connection from hyper once this response has been written, unless the next request comes first.
-    pub(super) fn detach_afterwards(&self) {
-        self.connection.progress().detached = Some(Detached::Idle);
+    /// Whether the connection must close after this response, because its listener had no room for it after a wait.
+    pub(super) fn must_close(&self) -> bool {
+        matches!(self.connection.progress().budget, Budget::Push { .. })
+    }
+
+    /// Completes when the client has sent so much during [`Self::wait`] that a hang-up could no longer be noticed. A
+    /// handler that awaits this must then respond. For any other handler, the connection is closed.
+    pub(super) async fn interrupted(&self) {
+        let notify = Arc::new(Notify::new());
+        if let ConnectionPhase::Waiting { interrupt, .. } = &mut self.connection.progress().phase {
+            *interrupt = Some(Arc::clone(&notify));
+        }
+        notify.notified().await;
+    }
+
+    /// Lets `events` take the socket over. The calling handler is then dropped together with hyper's state.
+    pub(super) async fn stream_events(&self, slot: PushSlot, events: Box<Events>) -> Infallible {
+        self.leave_ordinary_connections(slot).await;
+        self.connection.progress().event_stream = Some(events);
+        pending().await
     }
 }
 
@@ -372,7 +334,8 @@ impl Drop for PendingResponse {
         let mut progress = self.connection.progress();
         progress.open -= 1;
         progress.unsent_list = None;
-        progress.unsent.extend(self.guard.take());
+        progress.has_unsent = true;
+        progress.unsent.extend(lock(&self.guard).take());
     }
 }
 
@@ -383,6 +346,11 @@ pub(super) fn record_validity(pending: &PendingResponse, leading: Option<Leading
     if let Some(leading) = leading {
         pending.record_leading(leading.expiry, leading.term);
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No critical section can fail half-way, so the state is consistent even if the mutex is poisoned.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[expect(

@@ -6,9 +6,10 @@
 //! limited, and so are the time and the memory of each connection: see [`Limits`].
 //!
 //! Imports point down this list:
-//! 1. `server` accepts connections and serves HTTP. `waiting` and `event_stream` serve a connection that has left HTTP.
+//! 1. `server` accepts connections and lets hyper serve them. `dispatch` passes each request to its handler, and
+//!    `event_stream` writes events to a socket.
 //! 2. `routes/` has the routers, and below them the handlers.
-//! 3. `connection` and `detached` have the state of one connection, and `shared` has the state of the process.
+//! 3. `connection` has the state of one connection, and `shared` has the state of the process.
 //! 4. Files such as `query`, `snapshot` and `refusal` parse requests and build responses.
 
 mod browser;
@@ -17,7 +18,7 @@ mod change_notifier;
 mod clock;
 mod config;
 mod connection;
-mod detached;
+mod dispatch;
 mod error;
 mod event_source;
 mod event_stream;
@@ -25,6 +26,7 @@ mod info;
 mod job_requests;
 mod limits;
 mod listener;
+mod ordinary_connections;
 mod owner_request;
 mod push_slots;
 mod query;
@@ -43,7 +45,6 @@ mod term_headers;
 mod valid_responses;
 mod validity;
 mod version;
-mod waiting;
 mod watched;
 mod workers;
 

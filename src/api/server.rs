@@ -1,7 +1,7 @@
-//! The accept loop. It is our own, because a ready-made one does not have our [`Limits`].
+//! Accepts connections and lets hyper serve them. A ready-made accept loop would not have our [`Limits`].
 
 use std::convert::Infallible;
-use std::future::{Future, Pending, poll_fn};
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -10,29 +10,21 @@ use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, HttpBody};
-use axum::http::{HeaderValue, Method, Request, Response, header};
-use axum::response::IntoResponse as _;
-use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::task::{AbortHandle, JoinSet};
-use tower::Service;
 
 use super::change_notifier::notify_of_changes;
-use super::connection::{Connection, OrdinaryConnections, PendingResponse};
-use super::detached::{Detached, Resumed, keeps_alive};
+use super::connection::Connection;
+use super::dispatch::Dispatcher;
 use super::error::HttpError;
-use super::limits::{LIST_TIME_MAX, Limits, REQUEST_HEAD_BYTES_MAX};
+use super::limits::{Limits, REQUEST_HEAD_BYTES_MAX};
 use super::listener::Listener;
-use super::refusal::Refusal;
-use super::routes::leader::{self, Polled};
-use super::sender::refuse_other_sites;
+use super::ordinary_connections::OrdinaryConnections;
 use super::shared::Shared;
 use super::socket::Stream;
-use super::watched::{CountedBody, WatchedStream};
-use crate::telemetry::metrics::RequestPath;
+use super::watched::WatchedStream;
 use crate::time::Instant;
 
 /// The maximum number of headers in a request. Browsers and proxies send about twenty.
@@ -48,7 +40,7 @@ const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_mins(1);
 pub struct BoundServer {
     pub(super) listeners: Vec<Listener>,
     pub(super) routes: fn(Arc<Shared>) -> Router,
-    /// Whether its answers may say that this candidate leads. If not, a release of the lock does not wait for them.
+    /// See [`Dispatcher::is_local_api`].
     pub(super) is_local_api: bool,
     pub(super) limits: Limits,
 }
@@ -93,8 +85,8 @@ impl BoundServer {
             for listener in listeners {
                 let name = format!("the listener on {listener}");
                 let router = routes(Arc::clone(&shared));
-                let server = Server { router, shared: Arc::clone(&shared), is_local_api, limits };
-                let task = tasks.spawn(server.accept_all(listener));
+                let dispatcher = Dispatcher { router, shared: Arc::clone(&shared), is_local_api };
+                let task = tasks.spawn(accept_all(listener, dispatcher, limits));
                 names.push((task.id(), name));
             }
             let (id, reason) = match tasks.join_next_with_id().await {
@@ -108,156 +100,80 @@ impl BoundServer {
     }
 }
 
-/// One listener's server.
-#[derive(Clone)]
-struct Server {
-    router: Router,
-    shared: Arc<Shared>,
-    is_local_api: bool,
-    limits: Limits,
-}
-
 /// A connection and its task, for the choice which connection to close.
 struct ServedConnection {
     connection: Arc<Connection>,
     task: AbortHandle,
 }
 
-impl Server {
-    async fn accept_all(self, listener: Listener) -> Infallible {
-        let mut tasks = JoinSet::new();
-        let mut connections: Vec<ServedConnection> = Vec::new();
-        let ordinary_connections = OrdinaryConnections::default();
-        let mut warned_at: Option<Instant> = None;
-        loop {
-            tokio::select! {
-                accepted = listener.accept() => match accepted {
-                    Ok((stream, peer)) => {
-                        close_least_recently_used(&mut connections, self.limits.connections);
-                        let shared = Arc::clone(&self.shared);
-                        let connection = Connection::new(peer, shared, self.limits, ordinary_connections.take());
-                        let handler = RequestHandler {
-                            server: self.clone(),
-                            connection: Arc::clone(&connection),
-                            ordinary_connections: ordinary_connections.clone(),
-                        };
-                        let served = serve_connection(stream, Arc::new(handler));
-                        connections.push(ServedConnection { connection, task: tasks.spawn(served) });
-                        // Every connection that has a request answers it before the next connection is accepted. So a
-                        // flood of new connections does not close connections whose request has already arrived.
-                        tokio::task::yield_now().await;
-                    }
-                    Err(error) if is_aborted_connection(&error) => {}
-                    Err(error) => {
-                        let now = self.shared.now().boot;
-                        if warned_at.is_none_or(|at| now.since(at) >= ACCEPT_WARNING_INTERVAL) {
-                            warned_at = Some(now);
-                            tracing::warn!(
-                                %listener,
-                                %error,
-                                "cannot accept a connection; closing the connection that has been idle longest"
-                            );
-                        }
-                        close_least_recently_used(&mut connections, 0);
-                        tokio::time::sleep(ACCEPT_PAUSE).await;
-                    }
-                },
-                Some(_) = tasks.join_next() => connections.retain(|served| !served.task.is_finished()),
-            }
-        }
-    }
-}
-
-/// Serves a connection until it ends: with HTTP, as a waiting request, or as an event stream.
-async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>) {
-    let connection = Arc::clone(&handler.connection);
-    let mut io = WatchedStream::new(stream, Arc::clone(&connection));
-    let mut is_idle = handler.is_crowded();
+async fn accept_all(listener: Listener, dispatcher: Dispatcher, limits: Limits) -> Infallible {
+    let mut tasks = JoinSet::new();
+    let mut connections: Vec<ServedConnection> = Vec::new();
+    let ordinary_connections = OrdinaryConnections::default();
+    let mut warned_at: Option<Instant> = None;
     loop {
-        if is_idle && !next_request_begins(&mut io, &connection).await {
-            return;
+        tokio::select! {
+            accepted = listener.accept() => match accepted {
+                Ok((stream, peer)) => {
+                    close_least_recently_used(&mut connections, limits.connections);
+                    let shared = Arc::clone(&dispatcher.shared);
+                    let connection = Connection::new(peer, shared, limits, ordinary_connections.clone());
+                    let task = tasks.spawn(serve_connection(stream, Arc::clone(&connection), dispatcher.clone()));
+                    connections.push(ServedConnection { connection, task });
+                    // Every connection that has a request responds before the next connection is accepted. So a flood
+                    // of new connections does not close connections whose request has already arrived.
+                    tokio::task::yield_now().await;
+                }
+                Err(error) if is_aborted_connection(&error) => {}
+                Err(error) => {
+                    let now = dispatcher.shared.now().boot;
+                    if warned_at.is_none_or(|at| now.since(at) >= ACCEPT_WARNING_INTERVAL) {
+                        warned_at = Some(now);
+                        tracing::warn!(
+                            %listener,
+                            %error,
+                            "cannot accept a connection; closing the connection that has been idle longest"
+                        );
+                    }
+                    close_least_recently_used(&mut connections, 0);
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
+            },
+            Some(_) = tasks.join_next() => connections.retain(|served| !served.task.is_finished()),
         }
-        // Boxed, so that a connection that is idle or waits does not hold the memory that HTTP needs.
-        let Some(left) = Box::pin(serve_http(io, Arc::clone(&handler))).await else { return };
-        io = left.io;
-        is_idle = matches!(left.detached, Detached::Idle);
-        let finished = match left.detached {
-            Detached::Idle => {
-                io.read_first(left.read);
-                continue;
-            }
-            Detached::Events(events, slot) => {
-                connection.on_detach(slot);
-                let end = events.run(io).await;
-                tracing::debug!(peer = %connection.peer(), %end, "an event stream ended");
-                return;
-            }
-            Detached::WaitingPoll(wait, slot) => {
-                connection.on_detach(slot);
-                wait.run(&mut io, left.read).await
-            }
-            Detached::WaitingTake(wait, slot) => {
-                connection.on_detach(slot);
-                wait.run(&mut io, left.read).await
-            }
-            Detached::WaitingForStore(wait) => {
-                connection.on_wait_for_store();
-                wait.run_briefly(&mut io, left.read).await
-            }
-        };
-        let Some(finished) = finished else { return };
-        finished.resume(&mut io, &handler.ordinary_connections);
     }
 }
 
-/// Waits without a buffer. False if the client has gone, or has been silent for too long.
-async fn next_request_begins(io: &mut WatchedStream, connection: &Connection) -> bool {
-    tokio::select! {
-        biased;
-        has_bytes = poll_fn(|cx| io.poll_has_bytes(cx)) => has_bytes,
-        () = connection.overdue() => false,
-    }
-}
-
-/// A connection that is detached from HTTP.
-struct DetachedConnection {
-    detached: Detached,
-    io: WatchedStream,
-    /// Bytes that were read after the request. They are a copy, because even an empty part keeps HTTP's whole buffer.
-    read: Vec<u8>,
-}
-
-/// Serves HTTP on a connection until the connection ends or is detached.
-async fn serve_http(io: WatchedStream, handler: Arc<RequestHandler>) -> Option<DetachedConnection> {
-    let connection = Arc::clone(&handler.connection);
+/// Serves a connection until it ends. An event stream takes the socket over for good, because it must compose each
+/// event at the moment when the socket has room, and hyper would buffer it.
+async fn serve_connection(stream: Stream, connection: Arc<Connection>, dispatcher: Dispatcher) {
+    let io = TokioIo::new(WatchedStream::new(stream, Arc::clone(&connection)));
     let mut http = http1::Builder::new()
         .max_buf_size(REQUEST_HEAD_BYTES_MAX)
         .max_headers(HEADERS_MAX)
-        // Answers are short: to copy them costs less than a second buffer.
+        // Responses are short, so copying them costs less than a second buffer.
         .writev(false)
         // hyper counts the idle time between requests as reading. `Connection::overdue` has a separate limit for it.
         .header_read_timeout(None)
-        .serve_connection(TokioIo::new(io), service_fn(move |request| handler.respond(request)));
+        .serve_connection(io, service_fn(|request| dispatcher.respond(&connection, request)));
+    // Handlers run only while hyper is polled, so an event stream cannot appear at any other time.
     let served = poll_fn(|cx| match Pin::new(&mut http).poll(cx) {
-        Poll::Ready(ended) => Poll::Ready(Err(ended)),
-        Poll::Pending => connection.take_detached().map_or(Poll::Pending, |detached| Poll::Ready(Ok(detached))),
+        Poll::Ready(ended) => Poll::Ready(ended.map(|()| None)),
+        Poll::Pending => connection.take_event_stream().map_or(Poll::Pending, |events| Poll::Ready(Ok(Some(events)))),
     });
-    tokio::select! {
-        served = served => match served {
-            Ok(detached) => {
-                let parts = http.into_parts();
-                Some(DetachedConnection { detached, io: parts.io.into_inner(), read: parts.read_buf.to_vec() })
-            }
-            Err(Ok(())) => None,
-            Err(Err(error)) => {
-                tracing::debug!(peer = %connection.peer(), %error, "a connection failed");
-                None
-            }
-        },
-        () = connection.overdue() => {
-            tracing::debug!(peer = %connection.peer(), "a connection took too long and was closed");
-            None
+    let peer = connection.peer();
+    let served = tokio::select! {
+        served = served => served,
+        () = connection.overdue() => return tracing::debug!(%peer, "a connection took too long and was closed"),
+    };
+    match served {
+        Ok(None) => {}
+        Ok(Some(events)) => {
+            let io = http.into_parts().io.into_inner();
+            let end = events.run(io).await;
+            tracing::debug!(%peer, %end, "an event stream ended");
         }
+        Err(error) => tracing::debug!(%peer, %error, "a connection failed"),
     }
 }
 
@@ -283,107 +199,4 @@ fn is_aborted_connection(error: &io::Error) -> bool {
         error.kind(),
         io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionRefused
     )
-}
-
-/// Handles every request of a connection, before the routes do.
-struct RequestHandler {
-    server: Server,
-    connection: Arc<Connection>,
-    ordinary_connections: OrdinaryConnections,
-}
-
-impl RequestHandler {
-    fn is_crowded(&self) -> bool {
-        self.ordinary_connections.are_crowded()
-    }
-
-    fn respond(
-        &self,
-        mut request: Request<Incoming>,
-    ) -> impl Future<Output = Result<Response<CountedBody>, Infallible>> + use<> {
-        let Server { router, shared, is_local_api, .. } = &self.server;
-        // `begin` takes the guard of the answer. It must run before any code reads the view.
-        let path = RequestPath::of(request.uri().path());
-        // A request about a job or a lock waits for the store, and its answer does not say who leads. So no release
-        // waits for it.
-        let responses = (*is_local_api && !path.waits_for_the_store()).then(|| shared.valid_responses());
-        let pending = Arc::new(self.connection.begin(responses));
-        let taken = match self.connection.take_resumed() {
-            Some(Resumed::Take(response)) => Some(response),
-            Some(Resumed::Poll(waited)) => {
-                request.extensions_mut().insert(waited);
-                None
-            }
-            None => None,
-        };
-        // Only hyper knows how to end a connection, and where a body ends.
-        let (goes_on, is_crowded) = (keeps_alive(&request) && request.body().is_end_stream(), self.is_crowded());
-        let is_list = matches!(*request.method(), Method::GET | Method::HEAD)
-            && path.waits_for_the_store()
-            && path != RequestPath::StoredStatus;
-        let answered = if let Some(response) = taken {
-            Answered::Now(*response)
-        } else if !request.body().is_end_stream() {
-            Answered::Now(Refusal::body_not_wanted())
-        } else if path.waits_for_the_store()
-            && let Err(refusal) = refuse_other_sites(request.headers())
-        {
-            Answered::Now(refusal.into_response())
-        } else if *is_local_api && request.method() == Method::GET && request.uri().path() == "/leader" {
-            match leader::poll(shared, &pending, &request) {
-                Ok(Polled::Now(response)) => Answered::Now(response),
-                Ok(Polled::Waits(detached)) => Answered::AfterWait(detached),
-                Err(refusal) => Answered::Now(refusal.into_response()),
-            }
-        } else {
-            request.extensions_mut().insert(Arc::clone(&pending));
-            request.extensions_mut().insert(self.connection.peer());
-            Answered::ByRoute(router.clone().call(request))
-        };
-        let shared = Arc::clone(shared);
-        async move {
-            pending.wait_for_room().await;
-            let response = match answered {
-                Answered::Now(response) => response,
-                Answered::AfterWait(detached) => match detached.await {},
-                Answered::ByRoute(routed) if is_list => {
-                    let list = async {
-                        let permit = Arc::clone(&shared.lists).acquire_owned().await.expect("it is never closed");
-                        let Ok(response) = routed.await;
-                        pending.hold_until_sent(permit);
-                        response
-                    };
-                    tokio::time::timeout(LIST_TIME_MAX, list).await.unwrap_or_else(|_elapsed| {
-                        Refusal::unavailable("other lists are still waiting for the store; try again".into())
-                            .into_response()
-                    })
-                }
-                Answered::ByRoute(routed) => routed.await.unwrap_or_else(|never| match never {}),
-            };
-            // A large response makes the buffer grow, and it never shrinks.
-            let is_large = response.body().size_hint().lower() > REQUEST_HEAD_BYTES_MAX as u64;
-            if goes_on && (is_crowded || is_large) {
-                pending.detach_afterwards();
-            }
-            Ok(finish(response, path, &shared, pending))
-        }
-    }
-}
-
-/// How a request is answered: at once, after a wait outside of HTTP, or by its route.
-enum Answered<Routed> {
-    Now(Response<Body>),
-    AfterWait(Pending<Infallible>),
-    ByRoute(Routed),
-}
-
-fn finish(
-    mut response: Response<Body>,
-    path: RequestPath,
-    shared: &Shared,
-    pending: Arc<PendingResponse>,
-) -> Response<CountedBody> {
-    shared.metrics.count_request(path, response.status());
-    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    response.map(|body| CountedBody::new(body, pending))
 }

@@ -1,6 +1,7 @@
 //! The socket and the bodies that hyper works with. They report to the [`Connection`] what was read and written.
 
-use std::io;
+use std::collections::VecDeque;
+use std::io::{self, Read as _};
 use std::os::fd::AsRawFd as _;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,8 +17,10 @@ use super::limits::{LIST_STALL_MAX, REQUEST_HEAD_BYTES_MAX};
 use super::socket::{Stream, set_reset_on_close};
 use super::stopped_write::StoppableWrite;
 
-/// As much as hyper's buffer has anyway.
+/// hyper's write buffer has this size anyway.
 const PIECE_BYTES_MAX: usize = REQUEST_HEAD_BYTES_MAX;
+/// A client may send this much while its request waits, which is enough for any next request.
+const READ_AHEAD_BYTES_MAX: usize = REQUEST_HEAD_BYTES_MAX;
 
 /// A body that ends its [`PendingResponse`] when hyper has taken all of it. hyper gets it in pieces, because its buffer
 /// grows to the size of a piece and never shrinks.
@@ -68,31 +71,15 @@ impl HttpBody for CountedBody {
 pub(super) struct WatchedStream {
     stream: Stream,
     connection: Arc<Connection>,
-    /// These bytes are read before those of the socket.
-    read_first: Bytes,
+    /// The bytes that were read from the socket during a wait, and that hyper has not read yet.
+    read_ahead: VecDeque<u8>,
     /// Runs while the socket takes no bytes.
     stall: Option<Pin<Box<Sleep>>>,
 }
 
 impl WatchedStream {
     pub(super) fn new(stream: Stream, connection: Arc<Connection>) -> Self {
-        Self { stream, connection, read_first: Bytes::new(), stall: None }
-    }
-
-    /// These bytes are read before any others.
-    pub(super) fn read_first(&mut self, mut bytes: Vec<u8>) {
-        bytes.extend_from_slice(&self.read_first);
-        self.read_first = bytes.into();
-    }
-
-    /// Whether there is something to read. False if the connection has ended.
-    pub(super) fn poll_has_bytes(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
-        // Most requests fit, and then need no second read.
-        let mut bytes = [0; 512];
-        let mut read = ReadBuf::new(&mut bytes);
-        let is_open = ready!(Pin::new(&mut *self).poll_read(cx, &mut read)).is_ok() && !read.filled().is_empty();
-        self.read_first(read.filled().to_vec());
-        Poll::Ready(is_open)
+        Self { stream, connection, read_ahead: VecDeque::new(), stall: None }
     }
 
     pub(super) fn connection(&self) -> &Connection {
@@ -101,6 +88,34 @@ impl WatchedStream {
 
     pub(super) fn socket(&self) -> &Stream {
         &self.stream
+    }
+
+    fn poll_read_socket(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let before = buf.filled().len();
+        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
+        if buf.filled().len() > before {
+            self.connection.bytes_arrived(buf.filled().len() - before);
+        }
+        polled
+    }
+
+    /// Fails if the client hangs up while its request waits. hyper stops reading as soon as it has one byte of the next
+    /// request, so it would miss that, and a lock could go to a client that has gone.
+    fn watch_for_hang_up(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        while let Some(received) = self.connection.received_during_wait() {
+            // Bytes can be left over from an earlier wait.
+            if received.max(self.read_ahead.len()) > READ_AHEAD_BYTES_MAX {
+                return self.connection.interrupt_wait();
+            }
+            let mut bytes = [0; 512];
+            let mut read = ReadBuf::new(&mut bytes);
+            match self.poll_read_socket(cx, &mut read)? {
+                Poll::Pending => break,
+                Poll::Ready(()) if read.filled().is_empty() => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Poll::Ready(()) => self.read_ahead.extend(read.filled()),
+            }
+        }
+        Ok(())
     }
 
     /// Completes when the client has stopped reading a list, and others would have to wait for it.
@@ -116,9 +131,9 @@ impl WatchedStream {
 
     fn check_before_write(&self) -> io::Result<()> {
         if self.connection.is_too_late_to_write() {
-            // For the client, a connection that closes without an answer means "not leader", as a refused connection
+            // For the client, a connection that closes without a response means "not leader", as a refused connection
             // does.
-            return Err(io::Error::new(io::ErrorKind::TimedOut, "the answer expired before it was written"));
+            return Err(io::Error::new(io::ErrorKind::TimedOut, "the response expired before it was written"));
         }
         Ok(())
     }
@@ -126,17 +141,13 @@ impl WatchedStream {
 
 impl AsyncRead for WatchedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if !self.read_first.is_empty() {
-            let length = buf.remaining().min(self.read_first.len());
-            buf.put_slice(&self.read_first.split_to(length));
-            return Poll::Ready(Ok(()));
+        if self.read_ahead.is_empty() {
+            return self.poll_read_socket(cx, buf);
         }
-        let before = buf.filled().len();
-        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
-        if buf.filled().len() > before {
-            self.connection.bytes_arrived();
-        }
-        polled
+        let count = self.read_ahead.read(buf.initialize_unfilled())?;
+        buf.advance(count);
+        self.read_ahead.shrink_to_fit();
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -146,17 +157,16 @@ impl AsyncWrite for WatchedStream {
         self.check_before_write()?;
         let written = self.stream.poll_send(cx, buf);
         if written.is_pending() {
-            self.connection.blocked();
             return self.poll_stall(cx).map(Err);
         }
         self.stall = None;
         written
     }
 
-    fn poll_flush(self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // hyper flushes the socket only when its own buffer is empty.
+    /// hyper calls this whenever it is polled and its write buffer is empty, also while a handler waits.
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.connection.flushed();
-        Poll::Ready(Ok(()))
+        Poll::Ready(self.watch_for_hang_up(cx))
     }
 
     /// Does nothing: after a shutdown the stream is dropped, and that closes the connection.
@@ -171,7 +181,7 @@ impl Drop for WatchedStream {
             // The kernel would keep the unsent bytes for minutes, and no limit counts a closed connection.
             set_reset_on_close(&self.stream, true);
         }
-        // No more bytes will be written, so the guards can be given back.
+        // No more bytes will be written, so the guards can be dropped.
         self.connection.flushed();
     }
 }

@@ -55,6 +55,32 @@ async fn an_idle_connection_is_closed_after_a_while_and_not_sooner() -> Result<(
 }
 
 #[tokio::test]
+async fn each_request_gets_its_response_however_its_bytes_arrive() -> Result<()> {
+    let sidecar = Sidecar::showing(leading()).await?;
+    let mut others = [sidecar.client().await?, sidecar.client().await?];
+    let long = get(&format!("/leader?pad={}", "x".repeat(3000)));
+    let bytes = format!("{}{long}{long}{long}{}", get("/leader").repeat(40), get("/nothing"));
+    let mut client = Client::tcp(sidecar.api).await?;
+    for cut in [1, get("/leader").len() + 5, bytes.len() - 1] {
+        client.send(&bytes.as_bytes()[..cut]).await?;
+        others[0].assert_answered(200).await?;
+        client.send(&bytes.as_bytes()[cut..]).await?;
+        for status in [200; 43].into_iter().chain([404]) {
+            assert_eq!(client.answer(false).await?.status, status, "cut at {cut}");
+        }
+    }
+    // Neither a body nor what follows the last request may pass for a request.
+    let resign = request("POST", "/resign", &["Host: localhost"]);
+    for (mut client, header) in
+        others.into_iter().zip([&format!("Content-Length: {}", resign.len()), "Connection: close"])
+    {
+        client.send((request("GET", "/leader", &["Host: localhost", header]) + &resign).as_bytes()).await?;
+        assert_eq!(String::from_utf8(client.until_closed().await?)?.matches("HTTP/1.1 ").count(), 1, "{header}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_head_that_is_too_large_is_refused() -> Result<()> {
     let sidecar = Sidecar::showing(leading()).await?;
     let fits = format!("X: {}", "x".repeat(REQUEST_HEAD_BYTES_MAX / 2));

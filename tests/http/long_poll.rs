@@ -168,7 +168,10 @@ async fn a_client_that_goes_away_frees_its_place_at_once() -> Result<()> {
     let mut with_more_to_say = Client::unix(&sidecar.socket).await?;
     with_more_to_say.wait(&sidecar, "GET", &query).await?;
     with_more_to_say.send(get("/status").as_bytes()).await?;
-    drop((alone, with_more_to_say));
+    let mut pipelining = sidecar.client().await?;
+    pipelining.send([&format!("/leader?{query}"), "/status"].map(get).concat().as_bytes()).await?;
+    eventually("all three wait", async || Ok(sidecar.open(PushKind::Polls) == 3)).await?;
+    drop((alone, with_more_to_say, pipelining));
     eventually("the places are free", async || Ok(sidecar.open(PushKind::Polls) == 0)).await
 }
 
@@ -187,6 +190,19 @@ async fn requests_sent_during_a_wait_are_answered_after_it_in_order() -> Result<
     assert_eq!(client.answer(false).await?.json()["candidates_total"], 2);
     assert_eq!(client.answer(false).await?.status, 404);
     assert_eq!(client.answer(false).await?.status, 200);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_poll_that_is_pipelined_behind_a_200_reports_the_end_of_that_term() -> Result<()> {
+    let sidecar = Sidecar::showing(leading()).await?;
+    let mut client = sidecar.client().await?;
+    let wait = format!("/leader?{}", next_change_query(&sidecar).await?);
+    client.send(["/leader", &wait].map(get).concat().as_bytes()).await?;
+    assert_eq!(client.answer(false).await?.status, 200);
+    eventually("the poll waits", async || Ok(sidecar.open(PushKind::Polls) == 1)).await?;
+    sidecar.publish(standby());
+    assert_eq!(client.answer(false).await?.status, 503);
     Ok(())
 }
 

@@ -11,11 +11,12 @@ use tokio::net::UnixStream;
 use tokio::sync::{mpsc, watch};
 
 use super::*;
-use crate::api::connection::{Connection, OrdinaryConnections};
+use crate::api::connection::Connection;
 use crate::api::event_source::EventContent;
 use crate::api::info::SidecarInfo;
 use crate::api::limits::Limits;
 use crate::api::listener::Peer;
+use crate::api::ordinary_connections::OrdinaryConnections;
 use crate::api::shared::Shared;
 use crate::api::shared::StoreClients;
 use crate::api::validity::AskedValidity;
@@ -99,8 +100,8 @@ impl PartlySentEvent {
         }
         let socket = UnixStream::from_std(socket).expect("the test runs in a runtime");
         socket.writable().await.expect("an empty socket has room");
-        let slot = OrdinaryConnections::default().take();
-        let connection = Connection::new(Peer::Unix, Arc::clone(&shared), Limits::TIME_LIMITS, slot);
+        let connection =
+            Connection::new(Peer::Unix, Arc::clone(&shared), Limits::TIME_LIMITS, OrdinaryConnections::default());
         let events = Events {
             shared,
             // More than any socket takes at a time.

@@ -10,7 +10,6 @@ use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 
 use crate::api::connection::{PendingExtension, PendingResponse};
-use crate::api::detached::Detached;
 use crate::api::event_source::{EventContent, EventWriter, Events};
 use crate::api::owner_request::refuse_owner;
 use crate::api::query::is_addressed_to;
@@ -47,7 +46,7 @@ pub(super) async fn events(
     Ok(stream(&shared, &pending, &request, RequestPath::Events, HEARTBEAT, asked, Box::new(write_event)).await)
 }
 
-/// Answers with an event stream. `write_event` writes an event from the newest view, at first and after each change
+/// Responds with an event stream. `write_event` writes an event from the newest view, at first and after each change
 /// of the version. Returns only for HEAD requests and refusals. Otherwise the stream takes the connection over.
 pub(super) async fn stream(
     shared: &Arc<Shared>,
@@ -82,5 +81,5 @@ pub(super) async fn stream(
         head_sent: false,
         outgoing: None,
     };
-    match pending.detach(Detached::Events(Box::new(events), slot)).await {}
+    match pending.stream_events(slot, Box::new(events)).await {}
 }

@@ -7,13 +7,11 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Response, StatusCode, Uri, header};
-use axum::response::IntoResponse as _;
 use serde::Serialize;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;
 
 use crate::api::connection::PendingExtension;
-use crate::api::detached::{Detached, WaitingTake};
 use crate::api::listener::Peer;
 use crate::api::query::{bad_request, query_pairs, truncated};
 use crate::api::refusal::{Refusal, json};
@@ -71,14 +69,14 @@ pub(super) async fn resign(
     _allowed: Allowed,
     Extension(peer): Extension<Peer>,
     Extension(pending): PendingExtension,
-    http: axum::http::Request<Body>,
+    uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
-    let parameters = parameters(http.uri())?;
+    let parameters = parameters(&uri)?;
     // With a slow store, the check of a successor takes longer than an ordinary request may.
     let slot = parameters.to.as_ref().and_then(|_| shared.push_slots.take(PushKind::Locks));
-    let response = async move { step_down(&shared, peer, parameters).await.into_response() };
-    let Some(slot) = slot else { return Ok(response.await) };
-    match pending.detach(Detached::WaitingTake(WaitingTake::new(&http, "/resign", response), slot)).await {}
+    let response = step_down(&shared, peer, parameters);
+    let Some(slot) = slot else { return response.await };
+    pending.wait(slot, response).await
 }
 
 async fn step_down(

@@ -9,8 +9,8 @@
 //! this call. If a request took its guard before the call, the call waits for that request. If a request took its guard
 //! after the call, it reads the published view or a newer one, and does not say that this sidecar leads.
 //!
-//! A long poll holds no guard while it waits, and takes one for its response (`waiting.rs`). An event stream holds a
-//! guard during each write (`event_stream/`).
+//! A long poll holds no guard while it waits, and takes one for its response (`PendingResponse::wait`). An event
+//! stream holds a guard during each write (`event_stream/`).
 //!
 //! A [`ReleaseHold`] and the responses to an owner (a process that sends `?owner=ID`) also delay a release, but can end
 //! early. Both are created under a guard, so the same order protects them. In a drain, an owner can extend its

@@ -62,6 +62,20 @@ async fn a_waiter_that_disconnects_gets_no_lock() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_waiter_that_sends_too_much_is_disconnected_and_gets_no_lock() -> Result<()> {
+    let store = LockStore::file()?;
+    let sidecar = start(&store).await?;
+    sidecar.take("a", "first").await?;
+    let mut waiter = sidecar.waiter("greedy", "").await?;
+    sidecar.until_waiting(1).await?;
+    waiter.send(get("/").repeat(400).as_bytes()).await?;
+    assert!(waiter.until_closed().await?.is_empty());
+    sidecar.until_waiting(0).await?;
+    sidecar.lock("DELETE", "a?owner=first", 204).await?;
+    sidecar.take("a", "next").await.map(drop)
+}
+
+#[tokio::test]
 async fn a_wait_ends_with_the_owners_release_an_obstacle_or_the_stop() -> Result<()> {
     let store = LockStore::file()?;
     let sidecar = start(&store).await?;

@@ -1,4 +1,4 @@
-//! `/locks`: named locks. The answers do not say who leads, so no release of the election's lock waits for them.
+//! `/locks`: named locks. The responses do not say who leads, so no release of the election's lock waits for them.
 //!
 //! A 200 counts from when the client sent its request. So it does no harm if it is written late.
 
@@ -17,7 +17,6 @@ use axum::response::IntoResponse as _;
 
 use self::parameters::{read_nothing, read_release, read_request};
 use crate::api::connection::PendingExtension;
-use crate::api::detached::{Detached, WaitingTake};
 use crate::api::query::{bad_request, truncated};
 use crate::api::refusal::{RETRY_AFTER, Refusal, json, whole_seconds};
 use crate::api::sender::Allowed;
@@ -53,38 +52,34 @@ pub(super) async fn take_or_keep(
     _allowed: Allowed,
     Name(name): Name,
     Extension(pending): PendingExtension,
-    http: axum::http::Request<Body>,
+    uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
-    let (owner, kind, process) = read_request(http.uri())?;
+    let (owner, kind, process) = read_request(&uri)?;
     let request = Request { name: name.clone(), owner, kind, process };
     let RequestKind::Take { of, wait, valid_for } = kind else {
         return Ok(respond(&shared, &name, shared.locks.ask(request).await));
     };
-    let slot = (!wait.is_zero()).then(|| shared.push_slots.take(PushKind::Locks)).flatten();
-    // A free lock needs no place to wait.
-    let lacks_place = slot.is_none() && !wait.is_zero();
-    let kind = if lacks_place { RequestKind::Take { of, wait: Duration::ZERO, valid_for } } else { kind };
-    let waiting = WaitingTake::new(&http, "/locks/", async move {
+    let reply = if wait.is_zero() {
+        take(&shared, request).await
+    } else if let Some(slot) = shared.push_slots.take(PushKind::Locks) {
+        pending.wait(slot, take(&shared, request)).await
+    } else {
+        // A free lock needs no place to wait.
+        let kind = RequestKind::Take { of, wait: Duration::ZERO, valid_for };
         let reply = take(&shared, Request { kind, ..request }).await;
-        let reply =
-            if lacks_place && matches!(reply, Reply::Held(_)) { Reply::Refused(NO_PLACE.into()) } else { reply };
-        respond(&shared, &name, reply)
-    });
-    let Some(slot) = slot else { return Ok(pending.wait_for_store(waiting).await) };
-    match pending.detach(Detached::WaitingTake(waiting, slot)).await {}
+        if matches!(reply, Reply::Held(_)) { Reply::Refused(NO_PLACE.into()) } else { reply }
+    };
+    Ok(respond(&shared, &name, reply))
 }
 
 pub(super) async fn release(
     State(shared): State<Arc<Shared>>,
     _allowed: Allowed,
     Name(name): Name,
-    Extension(pending): PendingExtension,
-    http: axum::http::Request<Body>,
+    uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
-    let request =
-        Request { name: name.clone(), owner: read_release(http.uri())?, kind: RequestKind::Release, process: None };
-    let response = async move { respond(&shared, &name, shared.locks.ask(request).await) };
-    Ok(pending.wait_for_store(WaitingTake::new(&http, "/locks/", response)).await)
+    let request = Request { name: name.clone(), owner: read_release(&uri)?, kind: RequestKind::Release, process: None };
+    Ok(respond(&shared, &name, shared.locks.ask(request).await))
 }
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response<Body>, Refusal> {
@@ -114,7 +109,7 @@ fn unreadable(what: &str, failure: &Failure) -> Refusal {
 }
 
 /// The obstacle is checked again after the reply, because it may have appeared while the request waited. Such a lock
-/// then ends like that of a silent owner: to release it could end an answer that the owner already has.
+/// then ends like that of a silent owner: to release it could end a response that the owner already has.
 async fn take(shared: &Shared, request: Request) -> Reply {
     if let Some(reason) = obstacle(shared) {
         return Reply::Unknown(reason);

@@ -6,14 +6,13 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
-use axum::http::{Request, Response, StatusCode, Uri};
+use axum::http::{Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 use serde_json::json;
 
 use super::parameters::{read_leave, read_list_request, read_nothing};
 use super::{name_in_path, obstacle, unknown, unreadable};
 use crate::api::connection::PendingExtension;
-use crate::api::detached::{Detached, WaitingTake};
 use crate::api::query::{bad_request, truncated};
 use crate::api::refusal::{Refusal, json};
 use crate::api::sender::Allowed;
@@ -38,24 +37,23 @@ pub(in crate::api) async fn ask(
     _allowed: Allowed,
     Group(group): Group,
     Extension(pending): PendingExtension,
-    http: Request<Body>,
+    uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
-    let (owner, parameters) = read_list_request(http.uri())?;
-    // Without a place it waits as an ordinary request. That is short, and an answer at once would make the client spin.
+    let (owner, parameters) = read_list_request(&uri)?;
+    // Without a place it waits as an ordinary request. That is short, and an immediate response would make the client spin.
     let slot = (!parameters.wait.is_zero()).then(|| shared.push_slots.take(PushKind::Locks)).flatten();
-    let response = list_shards(shared, ShardRequest { group, owner, kind: ShardRequestKind::List(parameters) });
-    let waiting = WaitingTake::new(&http, "/shards/", response);
-    let Some(slot) = slot else { return Ok(pending.wait_for_store(waiting).await) };
-    match pending.detach(Detached::WaitingTake(waiting, slot)).await {}
+    let response = list_shards(&shared, ShardRequest { group, owner, kind: ShardRequestKind::List(parameters) });
+    let Some(slot) = slot else { return Ok(response.await) };
+    Ok(pending.wait(slot, response).await)
 }
 
 /// As with a lock, the obstacle may appear while the request waits.
-async fn list_shards(shared: Arc<Shared>, request: ShardRequest) -> Response<Body> {
-    if let Some(reason) = obstacle(&shared) {
+async fn list_shards(shared: &Shared, request: ShardRequest) -> Response<Body> {
+    if let Some(reason) = obstacle(shared) {
         return unknown(&reason);
     }
     let reply = shared.locks.ask_for_shards(request).await;
-    match obstacle(&shared).map_or(reply, ShardReply::Unknown) {
+    match obstacle(shared).map_or(reply, ShardReply::Unknown) {
         ShardReply::Listed(list) => json(StatusCode::OK, &ShardListJson::of(&list)),
         ShardReply::OtherOf(of) => {
             let error = format!("a member of this group has of={of}; use that value, or stop all members to change it");

@@ -1,4 +1,4 @@
-//! `/once`: whether a scheduled job may start here. The answers do not say who leads, so no release waits for them.
+//! `/once`: whether a scheduled job may start here. The responses do not say who leads, so no release waits for them.
 
 mod parameters;
 
@@ -6,18 +6,13 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Extension;
 use axum::body::Body;
 use axum::extract::{FromRequestParts, Path, State};
 use axum::http::request::Parts;
-use axum::http::{Request, Response, StatusCode, header};
-use axum::response::IntoResponse;
-use futures_util::FutureExt as _;
+use axum::http::{Response, StatusCode, Uri, header};
 use serde::Serialize;
 
 use self::parameters::{read_ask, read_end};
-use crate::api::connection::PendingExtension;
-use crate::api::detached::WaitingTake;
 use crate::api::error::HttpError;
 use crate::api::job_requests::{in_time, late};
 use crate::api::query::{bad_request, truncated};
@@ -25,9 +20,8 @@ use crate::api::refusal::{Refusal, json, whole_seconds};
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
 use crate::election::{NotLeading, Participation};
-use crate::ids::Identity;
 use crate::jobs::{ASK_AGAIN, AnswerJson, CLAIM_IS_SENT, JobError, RunJson};
-use crate::once::{Ending, JobName, RunId, StartDecision, StartRequest};
+use crate::once::{JobName, StartDecision};
 
 /// How often the metrics of jobs are read from the store: as often as Prometheus scrapes by default.
 const METRICS_INTERVAL: Duration = Duration::from_mins(1);
@@ -59,18 +53,8 @@ impl FromRequestParts<Arc<Shared>> for Job {
     }
 }
 
-pub(super) async fn ask(
-    State(shared): State<Arc<Shared>>,
-    Job(job): Job,
-    Extension(pending): PendingExtension,
-    http: Request<Body>,
-) -> Result<Response<Body>, Refusal> {
-    let ask = read_ask(http.uri(), shared.now().wall)?;
-    let response = decide(shared, job, ask).map(IntoResponse::into_response);
-    Ok(pending.wait_for_store(WaitingTake::new(&http, "/once/", response)).await)
-}
-
-async fn decide(shared: Arc<Shared>, job: JobName, ask: StartRequest) -> Result<Response<Body>, Refusal> {
+pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: Uri) -> Result<Response<Body>, Refusal> {
+    let ask = read_ask(&uri, shared.now().wall)?;
     if shared.info.part == Participation::Observer {
         return Err(Refusal::new(
             StatusCode::FORBIDDEN,
@@ -121,24 +105,8 @@ async fn decide(shared: Arc<Shared>, job: JobName, ask: StartRequest) -> Result<
     Ok(response)
 }
 
-pub(super) async fn end(
-    State(shared): State<Arc<Shared>>,
-    Job(job): Job,
-    Extension(pending): PendingExtension,
-    http: Request<Body>,
-) -> Result<Response<Body>, Refusal> {
-    let (run, taken_by, ending) = read_end(http.uri())?;
-    let response = write_end(shared, job, run, taken_by, ending).map(IntoResponse::into_response);
-    Ok(pending.wait_for_store(WaitingTake::new(&http, "/once//end", response)).await)
-}
-
-async fn write_end(
-    shared: Arc<Shared>,
-    job: JobName,
-    run: RunId,
-    taken_by: Option<Identity>,
-    ending: Ending,
-) -> Result<Response<Body>, Refusal> {
+pub(super) async fn end(State(shared): State<Arc<Shared>>, Job(job): Job, uri: Uri) -> Result<Response<Body>, Refusal> {
+    let (run, taken_by, ending) = read_end(&uri)?;
     let _open = shared.running_jobs().open_request();
     let (jobs, name, start) = (Arc::clone(&shared.jobs), job.clone(), shared.job_requests.start(&job, run));
     let calls = Box::pin(async move { jobs.end(&name, run, taken_by.as_ref(), ending).await });
