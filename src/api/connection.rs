@@ -63,7 +63,7 @@ enum Budget {
     Push { _slot: PushSlot },
 }
 
-/// What the connection waits for. Each phase has a time limit.
+/// What the connection waits for, which decides its time limit.
 #[derive(Debug)]
 enum ConnectionPhase {
     /// The connection waits for its first request, or for the rest of a request.
@@ -212,7 +212,7 @@ impl Connection {
     /// Call this when hyper has written everything to the socket. Drops the guards of the responses that were sent.
     pub(super) fn flushed(&self) {
         let mut progress = self.progress();
-        let sent = std::mem::take(&mut progress.unsent);
+        progress.unsent.clear();
         progress.has_unsent = false;
         if let Some(next) = progress.next_response.take() {
             next.wake();
@@ -223,8 +223,6 @@ impl Connection {
                 progress.phase = ConnectionPhase::Idle { since: timer_now() };
             }
         }
-        drop(progress);
-        drop(sent);
     }
 
     fn progress(&self) -> MutexGuard<'_, ConnectionProgress> {

@@ -38,7 +38,7 @@ enum Handler<Routed> {
 }
 
 impl Dispatcher {
-    /// The future of `GET /leader` does not own the request, so hyper can use its read buffer again at once.
+    /// Parses `GET /leader` before it returns the future, so that hyper can use its read buffer again at once.
     pub(super) fn respond(
         &self,
         connection: &Arc<Connection>,
