@@ -71,7 +71,7 @@ spec:
           image: bellwether:0.6.0
           args: [copy-binary, /shared]
           volumeMounts: [{name: bellwether-binary, mountPath: /shared}]
-          resources: {requests: {cpu: 10m, memory: 16Mi}, limits: {memory: 64Mi}}
+          resources: {requests: {cpu: 10m, memory: 16Mi}, limits: {memory: 96Mi}}
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       containers:
         - name: app

@@ -268,7 +268,7 @@ spec:
             failureThreshold: 1000
           resources:
             limits:
-              memory: 64Mi
+              memory: 96Mi
             requests:
               cpu: 10m
               memory: 16Mi

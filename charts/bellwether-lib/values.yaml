@@ -259,7 +259,7 @@ sidecar:
       cpu: 10m
       memory: 16Mi
     limits:
-      memory: 64Mi
+      memory: 96Mi
   # -- Security context of the sidecar. The default meets the restricted Pod Security Standard
   # The default does not rely on the pod's security context. On OpenShift the chart omits the ID 65532 and the seccomp profile
   # `RuntimeDefault`, so that the pod's security context constraint decides both.

@@ -75,7 +75,7 @@ struct Large {
 }
 
 impl Buffers {
-    /// The charts give a sidecar 64 MiB, and more with HTTP.
+    /// The charts give a sidecar 96 MiB, and more with HTTP.
     pub(super) fn of(protocol: Protocol) -> Rc<Self> {
         let small_chunk = match protocol {
             Protocol::Tcp => 4 * 1024,

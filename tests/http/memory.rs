@@ -68,12 +68,12 @@ fn a_connection_that_is_idle_or_waits_needs_little_more_than_two_buffers() -> Re
     }
     let _first = connections(sidecar.http(), 3, "/locks")?;
     let before = kib_of(&sidecar)?;
-    let _after_large_answers = connections(sidecar.http(), 30, "/locks")?;
+    let _after_large_responses = connections(sidecar.http(), 200, "/locks")?;
     let large = kib_of(&sidecar)?;
-    let _idle = connections(sidecar.http(), 900, "/status")?;
+    let _idle = connections(sidecar.http(), 700, "/status")?;
     let idle = kib_of(&sidecar)?;
     let _waiting = waiters(&sidecar, 500, |_| format!("{:0200}", 0))?;
-    let each = [(before, large, 30), (large, idle, 900), (idle, kib_of(&sidecar)?, 500)]
+    let each = [(before, large, 200), (large, idle, 700), (idle, kib_of(&sidecar)?, 500)]
         .map(|(from, to, count)| to.saturating_sub(from) / count);
     figure("KiB for a connection after a large response, an idle one and a waiting one", format!("{each:?}"));
     assert!(each[0] < 6 * BUFFER_KIB && each[1] < 3 * BUFFER_KIB && each[2] < 3 * BUFFER_KIB, "KiB for each: {each:?}");

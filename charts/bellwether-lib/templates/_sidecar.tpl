@@ -75,7 +75,8 @@ readinessProbe:
 {{- $resources := deepCopy ($sidecar.resources | default dict) }}
 {{- $limit := toString ($resources.limits | default dict).memory }}
 {{- /* With HTTP, all connections of the leader port need this much if they stall. A limit that equals the request keeps the pod Guaranteed. */}}
-{{- if and (eq (toString $settings.leaderPort.protocol) "http") (eq $limit "64Mi") (ne (toString ($resources.requests | default dict).memory) $limit) }}
+{{- /* 64Mi is the default of 0.6.0, which `helm upgrade --reuse-values` keeps. */}}
+{{- if and (eq (toString $settings.leaderPort.protocol) "http") (has $limit (list "96Mi" "64Mi")) (ne (toString ($resources.requests | default dict).memory) $limit) }}
   {{- $_ := set $resources.limits "memory" "384Mi" }}
 {{- end }}
 resources:

@@ -90,7 +90,7 @@ spec:
             failureThreshold: 1000
           resources:
             requests: {cpu: 10m, memory: 16Mi}
-            limits: {memory: 64Mi}
+            limits: {memory: 96Mi}
           securityContext:
             runAsNonRoot: true
             runAsUser: 65532
