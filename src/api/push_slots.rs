@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 use crate::telemetry::metrics::{Metrics, PushKind};
 
 /// The maximum number of event streams and waiting requests at a time. A pod has a few processes with a few workers
-/// each. A thousand streams need 3 MiB, and a thousand waiting requests up to 18 MiB, most of it for hyper's buffers.
+/// each. A thousand streams need 3 MiB, and a thousand waiting requests up to 21 MiB, most of it for hyper's buffers.
 pub const PUSH_SLOTS_MAX: usize = 1024;
 
 /// The open files that are reserved for everything else: the ordinary connections of three listeners, telemetry, etcd,

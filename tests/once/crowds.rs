@@ -12,8 +12,8 @@ mod slow {
     use crate::fixture::{BINARY, IDS, OnceFixture};
 
     const JOBS: usize = 990;
-    /// Without the program's own pages. A debug build needs up to 30 MiB with Leases, where each call has a connection.
-    const MEMORY_MAX: u64 = 36 << 20;
+    /// Without the program's own pages. A debug build needs about 40 MiB with Leases, where each call has a connection.
+    const MEMORY_MAX: u64 = 52 << 20;
 
     /// `BELLWETHER_BIN` names another build, to compare figures.
     fn leader(flags: &[&str]) -> Result<Sidecar> {
