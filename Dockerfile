@@ -26,24 +26,34 @@ RUN apt-get update \
 # The dependencies have their own layer, which depends only on the manifests. What cargo fetches and builds stays in the layers,
 # not in cache mounts, so that a layer from another machine's cache is complete.
 COPY Cargo.toml Cargo.lock ./
-COPY base/Cargo.toml base/
 COPY benches/compare/Cargo.toml benches/compare/
-COPY core/Cargo.toml core/
+COPY crates/election/Cargo.toml crates/election/
+COPY crates/jobs/Cargo.toml crates/jobs/
+COPY crates/kubernetes-client/Cargo.toml crates/kubernetes-client/
+COPY crates/kubernetes-pod/Cargo.toml crates/kubernetes-pod/
+COPY crates/locks/Cargo.toml crates/locks/
+COPY crates/net/Cargo.toml crates/net/
+COPY crates/process/Cargo.toml crates/process/
+COPY crates/proxy-framing/Cargo.toml crates/proxy-framing/
+COPY crates/proxy/Cargo.toml crates/proxy/
+COPY crates/store-etcd/Cargo.toml crates/store-etcd/
+COPY crates/store-file/Cargo.toml crates/store-file/
+COPY crates/store-lease/Cargo.toml crates/store-lease/
+COPY crates/store-postgres/Cargo.toml crates/store-postgres/
+COPY crates/store/Cargo.toml crates/store/
+COPY crates/supervisor/Cargo.toml crates/supervisor/
+COPY crates/types/Cargo.toml crates/types/
 COPY examples/demo/Cargo.toml examples/demo/
-COPY framing/Cargo.toml framing/
 COPY packaging/Cargo.toml packaging/
-COPY stores/Cargo.toml stores/
-COPY tests/conformance/Cargo.toml tests/conformance/
-COPY tests/fuzz/Cargo.toml tests/fuzz/
-COPY tests/search/Cargo.toml tests/search/
-COPY tests/simulation/Cargo.toml tests/simulation/
-COPY tests/support/Cargo.toml tests/support/
+COPY tests/harness/conformance/Cargo.toml tests/harness/conformance/
+COPY tests/harness/fuzz/Cargo.toml tests/harness/fuzz/
+COPY tests/harness/models/Cargo.toml tests/harness/models/
+COPY tests/harness/search/Cargo.toml tests/harness/search/
+COPY tests/harness/simulation/Cargo.toml tests/harness/simulation/
+COPY tests/harness/support/Cargo.toml tests/harness/support/
 RUN scripts/static-build.sh dependencies "$TARGETARCH"
 
-COPY base/src base/src/
-COPY core/src core/src/
-COPY framing/src framing/src/
-COPY stores/src stores/src/
+COPY crates crates/
 COPY src src/
 COPY LICENSE ./
 COPY scripts/image-files.sh scripts/third-party-licenses.sh scripts/

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-FOLDER = Path("core/src/election/etcd_lock")
+FOLDER = Path("crates/election/src/etcd_lock")
 TABLE_ROW = re.compile(r"^//! \| `(\w+\.rs)` \|", re.MULTILINE)
 METHODS = re.compile(r"^impl EtcdLock \{$.*?^\}$", re.DOTALL | re.MULTILINE)
 DEFINITION = re.compile(r"\bfn (\w+)")

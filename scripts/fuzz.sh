@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `make fuzz`: runs the fuzzers of the leader port (tests/fuzz), one after another. It needs only Rust and a C++ compiler.
+# `make fuzz`: runs the fuzzers of the leader port (tests/harness/fuzz), one after another. It needs only Rust and a C++ compiler.
 #
 #   scripts/fuzz.sh DURATION [FUZZER…]    runs each fuzzer for 90s, 15m or 2h; they are requests, responses and frames
 #   scripts/fuzz.sh FILE FUZZER           checks one saved input again

@@ -32,7 +32,7 @@ check_rust() {
   # Advisories come from a database on the network, so lint does not check them: `make advisories` does.
   check "licences, sources and banned crates" cargo-deny --log-level warn --locked check bans licenses sources
   # nextest does not run the examples in comments.
-  check "the example on the core's first page" cargo test --doc --package bellwether-core --locked --quiet
+  check "the example on the election's first page" cargo test --doc --package bellwether-election --locked --quiet
 }
 
 check_texts() {

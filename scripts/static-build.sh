@@ -97,22 +97,21 @@ build() {
 dependencies() {
   [[ ! -e src ]] || die "there are sources here: 'dependencies' is for a folder that has only the manifests"
   local manifest source sources=(src/lib.rs src/main.rs)
-  for manifest in Cargo.toml packaging/Cargo.toml {benches,examples,tests}/*/Cargo.toml; do
+  for manifest in Cargo.toml packaging/Cargo.toml {benches,examples,tests/harness}/*/Cargo.toml; do
     while IFS= read -r source; do
       sources+=("$(dirname "$manifest")/$source")
     done < <(sed -n 's/^path *= *"\(.*\.rs\)"$/\1/p' "$manifest")
   done
-  for manifest in {base,core,framing,packaging,stores}/Cargo.toml {benches,examples,tests}/*/Cargo.toml; do sources+=("${manifest%Cargo.toml}src/lib.rs"); done
+  for manifest in packaging/Cargo.toml {benches,crates,examples,tests/harness}/*/Cargo.toml; do sources+=("${manifest%Cargo.toml}src/lib.rs"); done
   for source in "${sources[@]}"; do
     mkdir -p "$(dirname "$source")"
     echo '#![allow(dead_code, missing_docs)] fn main() {}' >"$source"
   done
   build "$1"
   # Cargo compares time stamps, and the real sources may be older than what was built from the empty ones.
-  cargo clean --quiet --release --locked --package bellwether --package bellwether-base --package bellwether-core \
-    --package bellwether-framing --package bellwether-stores --target "$(triple_of "$1")"
+  cargo clean --quiet --release --locked --workspace --target "$(triple_of "$1")"
   # The other empty sources stay: cargo wants every source that a manifest names, even if it does not build it.
-  rm -r src base/src core/src framing/src stores/src
+  rm -r src crates/*/src
 }
 
 binary() {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the tests, runs them in parallel, and ends with one line: "N passed, N failed, N skipped". A test is skipped if it
-# could not show its claim on this machine (tests/support/src/skip.rs).
+# could not show its claim on this machine (tests/harness/support/src/skip.rs).
 #
 #   scripts/test.sh [--part PART] [--list] ARGUMENT…
 #
@@ -88,7 +88,7 @@ wait_for_job() {
   return "$code"
 }
 
-# The sabotage feature lets tests turn one protection off, to show that they then fail (core/src/protections.rs).
+# The sabotage feature lets tests turn one protection off, to show that they then fail (crates/types/src/protections.rs).
 readonly of_all=(--workspace --locked --features sabotage)
 readonly target=${CARGO_TARGET_DIR:-target}
 readonly helpers=$target/debug/examples

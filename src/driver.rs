@@ -12,16 +12,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_election::{Candidate, Effect, Event, Participation, Settings, View};
+use bellwether_process::clock;
+use bellwether_store::{CheckRequest, ElectionName, LockAdapter, LockReport, Store, StoreDescription, StoreError};
+use bellwether_types::ids::{Epoch, Identity, PodRevision};
+use bellwether_types::time::ClockReading;
+use bellwether_types::timings::Timings;
 use tokio::sync::watch;
-
-use crate::clock;
-use crate::election::{Candidate, Effect, Event, Participation, Settings, View};
-use crate::ids::{Epoch, Identity, PodRevision};
-use crate::stores::contract::{
-    CheckRequest, ElectionName, LockAdapter, LockReport, Store, StoreDescription, StoreError,
-};
-use crate::time::ClockReading;
-use crate::timings::Timings;
 
 /// The longest time between two turns of the loop. Timers stop while the machine is suspended, so a deadline can pass
 /// before its timer fires. `/livez` also responds with 200 only if there was a recent turn.

@@ -15,6 +15,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    bellwether::stores::crypto::provider().install_default().expect("nothing has installed another before main");
+    bellwether_net::crypto::provider().install_default().expect("nothing has installed another before main");
     bellwether::cli::main(std::env::args_os()).into()
 }

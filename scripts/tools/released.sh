@@ -9,8 +9,8 @@ readonly latest_release=4c098b97
 #
 # Uses the crates that were compiled for the tests, where the release has the same versions. For that it needs their target
 # folder, their profile and their features.
-# An example gets the features of the dev-dependencies, and does not replace today's program. The core gets another
-# profile: with the same version and profile, cargo would take today's crates for those of the release.
+# An example gets the features of the dev-dependencies, and does not replace today's program. Its other crates have other
+# names than today's. With the same name, version and profile, cargo would take today's crate for that of the release.
 fill_release() {
   local folder=$1 commit=$2 source=$1/source target=${CARGO_TARGET_DIR:-$root/target}
   if ! git -C "$root" cat-file -e "$commit^{commit}" 2>/dev/null; then
@@ -24,7 +24,6 @@ fill_release() {
     PROTOC=$(find_protoc) cargo build --quiet --locked --workspace --example released \
       --config 'profile.dev.package."*".debug=false' --config build.incremental=false --config 'profile.dev.lto="off"' \
       --config 'profile.dev.package."*".debug-assertions=false' --config 'profile.dev.package."*".overflow-checks=false' \
-      --config profile.dev.package.bellwether-core.debug=false \
       --manifest-path "$source/Cargo.toml" --target-dir "$target" || return 1
   mv "$target/debug/examples/released" "$folder/bellwether" && mv "$source"/{charts,clients,manifests} "$folder" && rm -rf "$source" &&
     git -C "$root" archive "$commit" tests/clients/actors | tar -x -C "$folder"

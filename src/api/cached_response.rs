@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{HeaderMap, Response, header};
+use bellwether_election::View;
+use bellwether_process::timestamps::millis;
+use bellwether_types::owner::Owner;
 use serde::Serialize;
 
 use super::refusal::{JSON, json_line};
 use super::snapshot::{LeaderBody, ViewSnapshot};
 use super::term_headers::with_term_headers;
 use super::version::ResponseVersion;
-use crate::election::View;
-use crate::locks::Owner;
-use crate::timestamps::millis;
 
 /// The text before the value of `valid_for_ms`, which is filled in for each request. No name in the body can contain
 /// this text, because JSON escapes quotes.

@@ -1,6 +1,6 @@
 //! The clock that responses are computed with. Tests replace it.
 
-use crate::time::ClockReading;
+use bellwether_types::time::ClockReading;
 
-/// Reads both clocks: [`crate::clock::now`] outside of tests.
+/// Reads both clocks: [`bellwether_process::clock::now`] outside of tests.
 pub type Clock = fn() -> ClockReading;

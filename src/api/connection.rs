@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
 use axum::Extension;
+use bellwether_types::ids::Term;
+use bellwether_types::time::Instant;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Instant as TimerInstant;
 
@@ -18,8 +20,6 @@ use super::push_slots::PushSlot;
 use super::shared::Shared;
 use super::snapshot::Leading;
 use super::valid_responses::ResponseGuard;
-use crate::ids::Term;
-use crate::time::Instant;
 
 /// The state of one connection. Its socket, its request handler, its time limit and the accept loop share it.
 #[derive(Debug)]

@@ -3,14 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
+use bellwether_process::timestamps::timestamp;
+use bellwether_types::ids::Term;
 use serde::Serialize;
 
 use super::shared::Shared;
 use super::snapshot::{Leading, ViewSnapshot};
 use super::validity::AskedValidity;
 use super::version::ResponseVersion;
-use crate::ids::Term;
-use crate::timestamps::timestamp;
 
 /// The content of one event.
 #[derive(Debug)]

@@ -1,10 +1,11 @@
 //! What the responses say about the configuration of this sidecar.
 
+use bellwether_election::Participation;
+use bellwether_types::ids::Identity;
+use bellwether_types::timings::Timings;
+
 use super::config::{Compat, HttpConfig};
 use crate::driver::ElectionConfig;
-use crate::election::Participation;
-use crate::ids::Identity;
-use crate::timings::Timings;
 
 /// The parts of answers that do not change while the process runs.
 #[derive(Clone, Debug)]

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use bellwether_jobs::{JOBS_MAX, JobName, RunId};
+use bellwether_store::StoreError;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use crate::jobs::{ANSWER_TIMEOUT, JobError, WaitingClients};
-use crate::once::{JOBS_MAX, JobName, RunId};
-use crate::stores::contract::StoreError;
 
 /// Each job can have a run that is renewed, and a start that watches it.
 const TASKS_MAX: usize = 2 * JOBS_MAX;

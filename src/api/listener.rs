@@ -8,6 +8,8 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bellwether_net::socket_options::prepare_sending;
+use bellwether_process::clock;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::{self, SetUsize};
 use nix::unistd::{AccessFlags, access};
@@ -16,8 +18,7 @@ use tokio::net::{TcpListener, TcpSocket, UnixListener, UnixStream};
 
 use super::config::HttpListen;
 use super::error::HttpError;
-use super::socket::{RECEIVE_BUFFER_BYTES, Stream, Tcp, limit_send_buffer, prepare_sending};
-use crate::clock;
+use super::socket::{RECEIVE_BUFFER_BYTES, Stream, Tcp, limit_send_buffer};
 
 /// Every user who can reach the socket's directory may send requests, as every process in the pod may on loopback: the
 /// application's container often runs as another user. To restrict the socket, restrict the directory.

@@ -66,10 +66,9 @@ pub use self::running_jobs::RunningJobs;
 pub use self::server::BoundServer;
 pub use self::shared::{Shared, StoreClients};
 pub(crate) use self::snapshot::LeaderBody;
-pub(crate) use self::socket::{prepare_sending, set_reset_on_close};
 pub(crate) use self::status::{CandidateBody, DeputyBody, EndpointBody, StatusBody, StoredStatusBody, TermBody};
 pub use self::stopped_write::install_sigcont_handler;
-pub use self::valid_responses::{ReleaseHold, ResponseGuard, ValidResponses};
+pub use self::valid_responses::{ResponseGuard, ValidResponses};
 pub use self::workers::SharedWorkers;
 
 /// The local API, for the application next to this sidecar. `docs/openapi.yaml` describes it.

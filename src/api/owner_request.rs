@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use axum::http::{Request, StatusCode, Uri};
+use bellwether_locks::VALID_FOR_MAX;
+use bellwether_process::input::HumanDuration;
+use bellwether_types::owner::Owner;
+use bellwether_types::time::Instant;
 
 use super::listener::Peer;
 use super::query::{Pair, Parameters, bad_request, query_pairs, read_duration, read_owner, read_switch};
 use super::refusal::Refusal;
 use super::sender::check_sender;
 use super::shared::Shared;
-use crate::input::HumanDuration;
-use crate::locks::{Owner, VALID_FOR_MAX};
-use crate::time::Instant;
 
 /// An owner keeps its right by asking again before its answer has expired. With shorter answers, any pause of the
 /// process would end its work.

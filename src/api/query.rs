@@ -6,10 +6,10 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use axum::http::{StatusCode, Uri};
+use bellwether_process::input::{FaultPhrase, HumanDuration, parse_duration};
+use bellwether_types::owner::Owner;
 
 use super::refusal::Refusal;
-use crate::input::{FaultPhrase, HumanDuration, parse_duration};
-use crate::locks::Owner;
 
 /// A name and its value.
 pub(super) type Pair<'a> = (Cow<'a, str>, Cow<'a, str>);

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_jobs::{JobName, RunId};
+use bellwether_process::input::HumanDuration;
+use bellwether_types::time::Instant;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::clock::Clock;
-use crate::input::HumanDuration;
-use crate::once::{JobName, RunId};
-use crate::time::Instant;
 
 /// JSON logs show this name and users filter by it, so it does not follow the path of the module.
 const LOG_TARGET: &str = "bellwether::api::once::running";

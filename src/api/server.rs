@@ -10,6 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
+use bellwether_types::time::Instant;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -25,7 +26,6 @@ use super::ordinary_connections::OrdinaryConnections;
 use super::shared::Shared;
 use super::socket::Stream;
 use super::watched::WatchedStream;
-use crate::time::Instant;
 
 /// The maximum number of headers in a request. Browsers and proxies send about twenty.
 const HEADERS_MAX: usize = 64;

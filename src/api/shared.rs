@@ -4,6 +4,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bellwether_election::{Event, NotLeading, View};
+use bellwether_proxy::ReleaseHold;
+use bellwether_types::owner::Owner;
+use bellwether_types::time::{ClockReading, Instant};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::cached_response::CachedResponse;
@@ -15,15 +19,13 @@ use super::push_slots::PushSlots;
 use super::rollout_probe::RolloutProbe;
 use super::running_jobs::RunningJobs;
 use super::snapshot::ViewSnapshot;
-use super::valid_responses::{ReleaseHold, ValidResponses};
+use super::valid_responses::ValidResponses;
 use super::version::{ProcessNonce, ResponseVersion};
 use super::workers::SharedWorkers;
-use crate::election::{Event, NotLeading, View};
 use crate::jobs::Jobs;
-use crate::locks::{LockClient, Owner};
+use crate::locks::LockClient;
 use crate::survey::StoreReader;
 use crate::telemetry::metrics::Metrics;
-use crate::time::{ClockReading, Instant};
 
 /// The driver's loop turns at least once a second, so it counts as stuck after ten missed turns in a row.
 const DRIVER_STUCK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,7 +76,7 @@ pub struct Shared {
 
 impl Shared {
     /// `view` receives the driver's views, and `commands` is the bounded queue in which handlers send events to the
-    /// driver. `clock` is [`crate::clock::now`] outside of tests.
+    /// driver. `clock` is [`bellwether_process::clock::now`] outside of tests.
     #[must_use]
     pub fn new(
         info: SidecarInfo,

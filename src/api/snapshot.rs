@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use bellwether_election::{KnownLeader, NotLeading, PublicState, View};
+use bellwether_process::timestamps::{millis, seconds};
+use bellwether_types::ids::Term;
+use bellwether_types::named::Named as _;
+use bellwether_types::time::{ClockReading, Instant, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::config::Compat;
 use super::info::SidecarInfo;
 use super::validity::AskedValidity;
 use super::version::{ProcessNonce, ResponseVersion};
-use crate::election::{KnownLeader, NotLeading, PublicState, View};
-use crate::ids::Term;
-use crate::named::Named as _;
-use crate::time::{ClockReading, Instant, WallTime};
-use crate::timestamps::{millis, seconds};
 
 /// The view at one moment. Everything that a response says about leading comes from here, so that status line, headers
 /// and body cannot contradict each other.

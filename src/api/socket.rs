@@ -10,9 +10,7 @@ use std::os::fd::{AsFd, AsRawFd as _, BorrowedFd};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use nix::sys::socket::sockopt::{self, SetUsize};
-use nix::sys::socket::{MsgFlags, send, setsockopt};
-use nix::{libc, setsockopt_impl};
+use nix::sys::socket::{MsgFlags, send, setsockopt, sockopt};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
@@ -34,7 +32,7 @@ pub(super) trait Socket: AsyncRead + AsFd + fmt::Debug + Send + Sync + Unpin {
     fn poll_send(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>>;
 }
 
-/// A TCP connection whose listener has had [`prepare_sending`].
+/// A TCP connection whose listener has had `prepare_sending`.
 #[derive(Debug)]
 pub(super) struct Tcp {
     stream: TcpStream,
@@ -88,26 +86,4 @@ impl Socket for UnixStream {
 pub(super) fn limit_send_buffer(stream: &UnixStream) {
     // It fails only on a broken socket, which the next read reports.
     setsockopt(stream, sockopt::SndBuf, &WRITE_BYTES_MAX).ok();
-}
-
-/// `TCP_NOTSENT_LOWAT`, in bytes.
-#[derive(Clone, Copy, Debug)]
-struct UnsentLimit;
-
-setsockopt_impl!(UnsentLimit, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, usize, SetUsize);
-
-/// Makes a TCP socket send each write at once, and take none while anything is unsent. Unlike a small send buffer, this
-/// does not slow down a distant peer. Accepted sockets inherit it from their listener.
-///
-/// # Errors
-/// When the system lacks an option.
-pub fn prepare_sending(socket: &impl AsFd) -> io::Result<()> {
-    setsockopt(socket, sockopt::TcpNoDelay, &true)?;
-    Ok(setsockopt(socket, UnsentLimit, &1)?)
-}
-
-/// Makes a close a reset, also when this process is killed. The kernel then discards what is unsent.
-pub fn set_reset_on_close(socket: &impl AsFd, resets: bool) {
-    // It fails only on a broken socket, which the next read reports.
-    setsockopt(socket, sockopt::Linger, &libc::linger { l_onoff: resets.into(), l_linger: 0 }).ok();
 }

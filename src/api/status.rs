@@ -3,18 +3,18 @@
 //! The command may be of another version than the sidecar. So it requires few fields, keeps the names of states as
 //! strings, and skips the fields that it does not use.
 
-use serde::{Deserialize, Serialize};
-
-use super::snapshot::{LeaderBody, ViewSnapshot};
-use crate::election::{
+use bellwether_election::{
     CandidateView, DeputyState, DeputyView, EndpointHealth, EndpointView, NotLeading, Participation, Readiness,
     RecentTerm,
 };
-use crate::named::Named as _;
-use crate::stores::contract::{LockHolder, LockState};
+use bellwether_process::timestamps::{millis, seconds};
+use bellwether_store::{LockHolder, LockState};
+use bellwether_types::named::Named as _;
+use bellwether_types::timings::Timings;
+use serde::{Deserialize, Serialize};
+
+use super::snapshot::{LeaderBody, ViewSnapshot};
 use crate::survey::{LockWait, StoreReading};
-use crate::timestamps::{millis, seconds};
-use crate::timings::Timings;
 
 /// The body of `/status`.
 #[derive(Debug, Deserialize, Serialize)]

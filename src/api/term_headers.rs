@@ -2,9 +2,9 @@
 
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, Response};
+use bellwether_types::ids::Term;
 
 use super::snapshot::ViewSnapshot;
-use crate::ids::Term;
 
 /// The term of the known leader, or of a named lock, as in the body. Absent when no leader is known.
 const TERM: HeaderName = HeaderName::from_static("bellwether-term");

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use bellwether_process::input::parse_duration;
 
 use super::query::{Pair, bad_request, query_pairs, truncated};
 use super::refusal::Refusal;
-use crate::input::parse_duration;
 
 /// The longest promise that a client wants. It can only shorten the promise.
 #[derive(Clone, Copy, Debug)]

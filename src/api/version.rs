@@ -4,9 +4,8 @@ use std::fmt;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
 use axum::http::HeaderValue;
-
-use crate::election::View;
-use crate::time::ClockReading;
+use bellwether_election::View;
+use bellwether_types::time::ClockReading;
 
 /// A random number per process. A restarted sidecar counts its versions from the beginning again. So without this
 /// number, a client could show a version of the earlier process that looks like one of this process.

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use axum::body::{Body, Bytes, HttpBody};
+use bellwether_net::socket_options::set_reset_on_close;
 use hyper::body::{Frame, SizeHint};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
 use super::connection::{Connection, PendingResponse};
 use super::limits::{LIST_STALL_MAX, REQUEST_HEAD_BYTES_MAX};
-use super::socket::{Stream, set_reset_on_close};
+use super::socket::Stream;
 use super::stopped_write::StoppableWrite;
 
 /// hyper's write buffer has this size anyway.

@@ -2,13 +2,13 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bellwether_election::workers::{WorkerReport, Workers};
+use bellwether_types::owner::Owner;
+use bellwether_types::time::Instant;
 use futures_util::future::OptionFuture;
 use tokio::sync::Notify;
 
 use super::clock::Clock;
-use crate::locks::Owner;
-use crate::time::Instant;
-use crate::workers::{WorkerReport, Workers};
 
 /// The workers of this replica. One per process.
 #[derive(Debug)]

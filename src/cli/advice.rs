@@ -3,10 +3,9 @@
 
 use std::ffi::OsString;
 
+use bellwether_process::input::{PASSWORD_VARIABLE, printable};
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-
-use crate::input::{PASSWORD_VARIABLE, printable};
 
 /// How similar a word must be to a subcommand, from 0 to 1, to be taken for a slip of the finger.
 const SIMILARITY_MIN: f64 = 0.75;

@@ -3,6 +3,8 @@
 use std::io;
 use std::time::Duration;
 
+use bellwether_net::http_client;
+use bellwether_process::input::{HumanDuration, printable};
 use http_body_util::Empty;
 use hyper::body::Bytes;
 use hyper::{Method, Request, StatusCode};
@@ -11,8 +13,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::health::HostPort;
-use crate::http_client;
-use crate::input::{HumanDuration, printable};
 use crate::settings::ApiAddress;
 
 /// The maximum size of an answer. `/status`, whose lists are bounded, needs a hundredth of this.

@@ -5,9 +5,10 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use bellwether_process::input::printable;
+
 use super::exit::Exit;
 use super::output::{fail, print};
-use crate::input::printable;
 
 /// Exit codes and an example, below the flags.
 pub const AFTER_HELP: &str = "\

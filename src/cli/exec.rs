@@ -8,12 +8,12 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use bellwether_process::input::{ConfigFault, redacted_program};
 use thiserror::Error;
 
 use super::exit::Exit;
 use super::output::fail;
 use super::run;
-use crate::input::{ConfigFault, redacted_program};
 use crate::settings::{CommandFlags, RunFlags};
 
 /// The usage line, with what every start needs: an election, a lock and a command.

@@ -8,7 +8,6 @@ use clap::Args;
 use super::exit::Exit;
 use super::output::fail;
 use super::run::sabotage;
-use crate::work;
 
 /// What the guardian runs.
 #[derive(Args, Clone, Debug)]
@@ -35,10 +34,13 @@ pub fn guard(flags: &GuardFlags) -> Exit {
     if let Err(fault) = sabotage() {
         return fail(Exit::Configuration, fault);
     }
-    let kill_mode = if flags.mixed { work::KillMode::Mixed } else { work::KillMode::Group };
-    match work::guard(&flags.command, &flags.lock_descriptors, flags.standalone, kill_mode) {
+    let kill_mode =
+        if flags.mixed { bellwether_supervisor::KillMode::Mixed } else { bellwether_supervisor::KillMode::Group };
+    match bellwether_supervisor::guard(&flags.command, &flags.lock_descriptors, flags.standalone, kill_mode) {
         Ok(()) => Exit::Done,
-        Err(error @ work::GuardianError::NoSocket) => fail(Exit::Configuration, error),
-        Err(error @ (work::GuardianError::System(_) | work::GuardianError::Order(_))) => fail(Exit::Internal, error),
+        Err(error @ bellwether_supervisor::GuardianError::NoSocket) => fail(Exit::Configuration, error),
+        Err(
+            error @ (bellwether_supervisor::GuardianError::System(_) | bellwether_supervisor::GuardianError::Order(_)),
+        ) => fail(Exit::Internal, error),
     }
 }

@@ -38,14 +38,14 @@ mod variables;
 use std::ffi::OsString;
 use std::future::Future;
 
+use bellwether_process::input::{ConfigFault, VariableNames, printable, variable};
+use bellwether_process::signals::block_sigcont;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 pub use exit::Exit;
 
-use crate::input::{ConfigFault, VariableNames, printable, variable};
 use crate::settings::{ForceReleaseFlags, NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
-use crate::signals::block_sigcont;
 use crate::telemetry::outlet::wait_for_readers;
 use check::CheckArguments;
 use copy_binary::CopyBinaryFlags;
@@ -245,9 +245,10 @@ fn in_runtime(outcome: impl Future<Output = Result<Exit, Vec<ConfigFault>>>) -> 
 
 #[cfg(test)]
 mod tests {
+    use bellwether_process::input::HumanDuration;
+    use bellwether_types::timings::{StopTime, Timings, TimingsRequest};
+
     use super::*;
-    use crate::input::HumanDuration;
-    use crate::timings::{StopTime, Timings, TimingsRequest};
 
     #[test]
     fn the_command_line_is_consistent() {

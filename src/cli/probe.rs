@@ -3,6 +3,8 @@
 use std::fmt::Write;
 use std::time::Duration;
 
+use bellwether_process::clock;
+use bellwether_process::input::{ConfigFault, Faults, Flag, Setting, Takes, flags, printable};
 use clap::{Args, ValueEnum};
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
@@ -10,8 +12,6 @@ use serde::Deserialize;
 use super::ask::{HttpAnswer, ask};
 use super::exit::Exit;
 use super::output::{no_answer, print, print_error};
-use crate::clock;
-use crate::input::{ConfigFault, Faults, Flag, Setting, Takes, flags, printable};
 use crate::settings::client::{ApiFlags, TimeoutFlags};
 use crate::settings::{ApiAddress, default_telemetry};
 

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use bellwether_election::SUCCESSOR_CHECK_TIMEOUT_MAX;
+use bellwether_process::input::{ConfigFault, Faults, Flag, HumanDuration, Takes, check_identity, flags};
 use hyper::{Method, StatusCode};
 
 use super::ask::{HttpAnswer, ask};
 use super::exit::Exit;
 use super::output::{no_answer, print, print_error};
 use crate::api::{COOLDOWN_DEFAULT, parse_cooldown};
-use crate::election::SUCCESSOR_CHECK_TIMEOUT_MAX;
-use crate::input::{ConfigFault, Faults, Flag, HumanDuration, Takes, check_identity, flags};
 use crate::settings::ApiAddress;
 use crate::settings::client::{ApiFlags, TimeoutFlags};
 

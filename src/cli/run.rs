@@ -1,21 +1,22 @@
 //! `bellwether run`: takes part in an election until it is told to stop.
 
+use bellwether_process::input::{ConfigFault, Faults};
+use bellwether_proxy::LeaderPortError;
 use thiserror::Error;
 
 use super::exit::Exit;
 use super::in_runtime;
 use super::variables::misspelt;
 use crate::api::HttpError;
-use crate::input::{ConfigFault, Faults};
-use crate::leader_port::LeaderPortError;
+use bellwether_store::StoreError;
+use bellwether_supervisor::WorkError;
 #[cfg(feature = "sabotage")]
-use crate::protections::Sabotage;
+use bellwether_types::protections::Sabotage;
+
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{CommandFlags, RunFlags};
 use crate::sidecar::{self, Config, SidecarError};
-use crate::stores::contract::StoreError;
 use crate::telemetry::logs;
-use crate::work::WorkError;
 
 /// The usage line, with what every start needs: an election and a lock.
 pub const USAGE: &str =

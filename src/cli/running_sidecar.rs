@@ -9,12 +9,12 @@ use std::fs;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 
+use bellwether_process::input::{Flags as _, Setting, VARIABLE_PREFIX};
 use clap::FromArgMatches as _;
 
 use super::{command, with_subcommand};
-use crate::input::{Flags as _, Setting, VARIABLE_PREFIX};
 use crate::settings::{CommandFlags, RunFlags};
-use crate::stores::settings::StoreFlags;
+use crate::stores::StoreFlags;
 
 /// A process of `bellwether run` or `exec`.
 pub(super) struct RunningSidecar {

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 
 use clap::{Arg, Command};
 
-use crate::stores::settings::lock_words;
+use crate::stores::lock_words;
 
 /// The field of a flag or argument, and what it is for in one line.
 type Line = (&'static str, &'static str);

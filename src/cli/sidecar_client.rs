@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use bellwether_process::input::HumanDuration;
 use hyper::Method;
 
 use super::ask::{AskError, HttpAnswer, ask};
 use super::output::print_error;
-use crate::input::HumanDuration;
 use crate::settings::ApiAddress;
 use crate::settings::wanted::WantedSidecar;
 

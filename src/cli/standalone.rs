@@ -6,6 +6,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use bellwether_process::input::HumanDuration;
+use bellwether_process::signals::{Signals, restore_default_sigchld};
+use bellwether_supervisor::{Supervised, WorkError};
 use ring::error::Unspecified;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use signal_hook::consts::SIGINT;
@@ -13,10 +16,7 @@ use signal_hook::low_level::emulate_default_handler;
 use thiserror::Error;
 
 use super::exit::Exit;
-use crate::input::HumanDuration;
-use crate::signals::{Signals, restore_default_sigchld};
 use crate::telemetry::{logs, outlet};
-use crate::work::{self, Supervised, WorkError};
 
 /// Why this machine cannot ask whether to start.
 #[derive(Debug, Error)]
@@ -51,7 +51,7 @@ pub(super) fn timed_out(max_run: Option<Duration>) -> String {
 pub(super) fn prepare() -> Result<Signals, StartError> {
     logs::init_for_job();
     restore_default_sigchld().map_err(StartError::Signals)?;
-    work::prepare().map_err(StartError::Work)?;
+    bellwether_supervisor::prepare().map_err(StartError::Work)?;
     Signals::listen(true).map_err(StartError::Signals)
 }
 

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::input::{LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, VARIABLE_PREFIX as PREFIX, VariableNames};
+use bellwether_process::input::{LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, VARIABLE_PREFIX as PREFIX, VariableNames};
+
 use crate::settings::environment::{
     NODE_IP_VARIABLE, POD_ELECTION_VARIABLE, POD_IP_VARIABLE, POD_JOB_VARIABLE, TRIAL_ETCD_VARIABLE,
 };
@@ -80,7 +81,7 @@ mod tests {
         let all = VariableNames::of(known(&crate::cli::command()));
         let deciding = "election namespace lock lock-key lease-name lock-dir etcd-endpoints postgres-url kubeconfig from api epoch";
         for flag in deciding.split(' ') {
-            assert_eq!(all.like(PREFIX, flag).collect::<Vec<_>>(), [crate::input::variable(flag)]);
+            assert_eq!(all.like(PREFIX, flag).collect::<Vec<_>>(), [bellwether_process::input::variable(flag)]);
         }
     }
 

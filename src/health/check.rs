@@ -1,12 +1,13 @@
 //! Asks once whether the application is healthy, for `bellwether check`.
 
+use bellwether_election::PodCondition;
+use bellwether_kubernetes_pod::{KubernetesReport, PodFollower, PodUpdate};
+use bellwether_process::clock;
+use bellwether_store::{Findings, Topic};
+
 use super::containers::{ContainerRuns, HealthRules, PodJudgement, judge};
 use super::prober::Prober;
 use super::{AppHealthConfig, PodHealthConfig};
-use crate::clock;
-use crate::election::PodCondition;
-use crate::pod::{KubernetesReport, PodFollower, PodUpdate};
-use crate::stores::contract::{Findings, Topic};
 
 /// Sends one probe, or reads the pod's status once.
 pub async fn check_application(config: Option<&AppHealthConfig>) -> Findings {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::pod::PodState;
-use crate::protections::Sabotage;
-use crate::time::WallTime;
+use bellwether_kubernetes_pod::PodState;
+use bellwether_types::protections::Sabotage;
+use bellwether_types::time::WallTime;
 
 /// The maximum difference between the clock of the API server and this one. Machines that use a time server differ by
 /// far less.
@@ -28,10 +28,10 @@ pub(super) fn all_clients_have_ended(pod: &PodState, own: Option<&str>, now: Wal
 
 #[cfg(test)]
 mod tests {
+    use bellwether_kubernetes_pod::{InitContainer, pod_for_tests};
     use serde_json::Value;
 
     use super::*;
-    use crate::pod::{InitContainer, pod_for_tests};
 
     const NOW: WallTime = WallTime::from_unix_nanos(1_000_000_000_000);
 

@@ -4,6 +4,10 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_process::clock;
+use bellwether_process::input::HumanDuration;
+use bellwether_supervisor::CommandHealth;
+use bellwether_types::time::Instant;
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, unfold};
 use tokio::sync::Mutex;
@@ -13,10 +17,6 @@ use tracing::debug;
 use super::config::{ProbeConfig, Thresholds};
 use super::health_tracker::HealthTracker;
 use super::prober::Prober;
-use crate::clock;
-use crate::input::HumanDuration;
-use crate::time::Instant;
-use crate::work::CommandHealth;
 
 /// The probes of the command. They are no task, so that a judgement cannot arrive after the end of its run.
 pub struct CommandProbes {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use bellwether_election::{PodCondition, SILENT_KUBELET_TIMEOUT};
+use bellwether_kubernetes_pod::{KubernetesReport, PodLife, PodUpdate};
+use bellwether_types::time::Instant;
 use tracing::{info, warn};
 
 use super::AppHealthReport;
-use crate::election::{PodCondition, SILENT_KUBELET_TIMEOUT};
-use crate::pod::{KubernetesReport, PodLife, PodUpdate};
-use crate::time::Instant;
 
 /// What was reported about the pod.
 pub(super) struct ConditionTracker {
@@ -96,10 +96,10 @@ const fn outdated(condition: PodCondition) -> PodCondition {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_kubernetes_pod::{PodState, pod_for_tests};
     use serde_json::Value;
 
     use super::*;
-    use crate::pod::{PodState, pod_for_tests};
     use PodCondition::{KubeletSilent, NotReady, Ready, Unknown, WasNotReady};
 
     const fn at(second: u64) -> Instant {

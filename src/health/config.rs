@@ -4,8 +4,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::input::HumanDuration;
-use crate::pod::OwnPod;
+use bellwether_kubernetes_pod::OwnPod;
+use bellwether_process::input::HumanDuration;
 
 /// How to check the application's health.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bellwether_kubernetes_pod::{Container, ContainerState, PodState};
+use bellwether_types::time::Instant;
+
 use super::config::PodHealthConfig;
-use crate::pod::{Container, ContainerState, PodState};
-use crate::time::Instant;
 
 /// How long a container must run after a restart before it counts as healthy. It also looks healthy between two
 /// crashes, but a container that fails at its start mostly fails sooner than this.
@@ -189,10 +190,10 @@ impl PodJudgement {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_kubernetes_pod::pod_for_tests as pod;
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::pod::pod_for_tests as pod;
 
     const START: Instant = Instant::from_nanos(7);
 

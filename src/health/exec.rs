@@ -7,6 +7,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use bellwether_process::input::redacted_program;
+use bellwether_supervisor::SHELL;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
@@ -14,8 +16,7 @@ use nix::unistd::Pid;
 use tokio::task::JoinSet;
 
 use super::probe_failure::{ProbeFailure, ensure_none_hangs};
-use crate::input::redacted_program;
-use crate::work::{SHELL, prepare_child};
+use crate::stores::child_environment;
 
 /// The exit code of a shell for a missing command. No output shows a probe's command, so a typo needs this hint.
 const NOT_FOUND: i32 = 127;
@@ -70,7 +71,8 @@ struct ProcessGroup {
 
 impl ProcessGroup {
     fn start(program: &str, arguments: &[String]) -> io::Result<Self> {
-        let child = prepare_child(&mut Command::new(program))
+        let child = child_environment()
+            .apply(&mut Command::new(program))
             .args(arguments)
             .stdin(Stdio::null())
             .stdout(Stdio::null())

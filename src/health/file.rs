@@ -5,12 +5,12 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use bellwether_process::clock;
+use bellwether_process::input::HumanDuration;
+use bellwether_types::time::WallTime;
 use tokio::task::JoinSet;
 
 use super::probe_failure::{ProbeFailure, ensure_none_hangs};
-use crate::clock;
-use crate::input::HumanDuration;
-use crate::time::WallTime;
 
 /// Checks a file, one check at a time. On a file system whose server is gone, a check never ends.
 #[derive(Debug, Default)]

@@ -1,8 +1,9 @@
 //! Turns single answers into a judgement, with thresholds and a grace period at the start. No IO, no clock.
 
+use bellwether_election::AppHealth;
+use bellwether_types::time::Instant;
+
 use super::Thresholds;
-use crate::election::AppHealth;
-use crate::time::Instant;
 
 #[derive(Debug)]
 pub(super) struct HealthTracker {

@@ -1,10 +1,10 @@
 //! One `GET` request to the application, as the kubelet sends it: 2xx and 3xx are healthy, and no redirect is followed.
 
+use bellwether_net::http_client;
 use hyper::Method;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::probe_failure::ProbeFailure;
-use crate::http_client;
 
 /// The kubelet reads as much. So an application with a short answer sees no connection reset.
 const BODY_BYTES_MAX: usize = 10 * 1024;

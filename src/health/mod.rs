@@ -24,6 +24,11 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_election::{AppHealth, PodCondition};
+use bellwether_kubernetes_pod::{KubernetesReport, PodFollower};
+use bellwether_process::clock;
+use bellwether_types::protections::Sabotage;
+use bellwether_types::time::Instant;
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
@@ -32,11 +37,6 @@ use tracing::{debug, info, warn};
 pub use self::check::check_application;
 pub use self::command::CommandProbes;
 pub use self::config::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, ProbeTarget, Thresholds};
-use crate::clock;
-use crate::election::{AppHealth, PodCondition};
-use crate::pod::{KubernetesReport, PodFollower};
-use crate::protections::Sabotage;
-use crate::time::Instant;
 use health_tracker::HealthTracker;
 use prober::Prober;
 

@@ -3,6 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_election::AppHealth;
+use bellwether_kubernetes_pod::{PodState, PodUpdate, PodUpdates};
+use bellwether_process::clock;
+use bellwether_types::protections::Sabotage;
+use bellwether_types::time::Instant;
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, warn};
 
@@ -10,11 +15,6 @@ use super::clients::all_clients_have_ended;
 use super::condition::ConditionTracker;
 use super::containers::{ContainerRuns, HealthRules, PodJudgement, judge};
 use super::{AppHealthReport, PodHealthConfig, StopReason};
-use crate::clock;
-use crate::election::AppHealth;
-use crate::pod::{PodState, PodUpdate, PodUpdates};
-use crate::protections::Sabotage;
-use crate::time::Instant;
 
 /// How long the sidecar waits at its start for the API server to report the pod. After that, the application counts as
 /// healthy and the pod as not ready, so that somebody leads in an outage of the API server. Until then, this candidate does
@@ -217,14 +217,13 @@ impl PodHealthTracker {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_kubernetes_client::ApiServerAccess;
+    use bellwether_kubernetes_pod::{OwnPod, pod_for_tests};
+    use bellwether_types::time::WallTime;
     use serde_json::{Value, json};
 
     use super::*;
     use crate::health::PodOptions;
-    use crate::pod::OwnPod;
-    use crate::pod::pod_for_tests;
-    use crate::stores::kubernetes::ApiServerAccess;
-    use crate::time::WallTime;
     use AppHealth::{Healthy, NotStarted, Unhealthy};
 
     const START: Instant = Instant::from_nanos(7);

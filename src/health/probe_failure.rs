@@ -3,10 +3,9 @@
 use std::io;
 use std::time::Duration;
 
+use bellwether_process::input::HumanDuration;
 use thiserror::Error;
 use tokio::task::JoinSet;
-
-use crate::input::HumanDuration;
 
 /// Why a probe did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

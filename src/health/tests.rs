@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bellwether_election::AppHealth;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener};
@@ -16,7 +17,6 @@ use super::{
     AppHealthConfig, AppHealthError, AppHealthReport, AppProbes, HostPort, ProbeConfig, ProbeTarget, StopReason,
     Thresholds,
 };
-use crate::election::AppHealth;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 

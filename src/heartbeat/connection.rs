@@ -6,6 +6,9 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bellwether_election::{HeartbeatEvent, Peer, StandbyMessage};
+use bellwether_process::clock;
+use bellwether_types::time::Instant;
 use futures_util::future::OptionFuture;
 use hyper_util::client::legacy::connect::HttpConnector;
 use nix::sys::socket::{setsockopt, sockopt};
@@ -17,9 +20,6 @@ use tokio::time::{sleep, timeout};
 use tower::ServiceExt as _;
 
 use super::wire::{Codec, Decoded, FRAME_BYTES_MAX, Invalid, Message};
-use crate::clock;
-use crate::election::{HeartbeatEvent, Peer, StandbyMessage};
-use crate::time::Instant;
 
 /// How long a standby may take to look up the leader's name and to connect. Two lost packets fit into it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);

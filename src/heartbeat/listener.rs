@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
+use bellwether_election::{Offer, StandbyMessage};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
@@ -12,7 +13,6 @@ use tokio::time::{sleep, timeout};
 
 use super::connection::{Connection, End};
 use super::wire::{Codec, Message};
-use crate::election::{Offer, StandbyMessage};
 use crate::telemetry::metrics::{Refusal, Refusals};
 
 /// A standby sends its offer as soon as it is connected. This leaves time for two lost packets.

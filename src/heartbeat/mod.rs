@@ -14,6 +14,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bellwether_election::{CALLERS_MAX, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, Offer, Peer, StandbyMessage};
+use bellwether_types::ids::{CallerId, DialId, MachineId, Revision};
 use ring::digest::{SHA256, digest};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -24,8 +26,6 @@ use self::listener::Proven;
 pub use self::probe::{PortState, probe};
 pub use self::silent_leader::SilentLeader;
 use self::wire::{Codec, Message};
-use crate::election::{CALLERS_MAX, HeartbeatEffect, HeartbeatEvent, HeartbeatKey, Offer, Peer, StandbyMessage};
-use crate::ids::{CallerId, DialId, MachineId, Revision};
 use crate::telemetry::metrics::Refusals;
 
 /// The core has at most four pings open. If a connection falls further behind, its other side does not read.

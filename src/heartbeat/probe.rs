@@ -1,11 +1,11 @@
 //! Finds out whether a leader's sidecar still runs, without taking part in its heartbeat.
 
+use bellwether_election::{Fitness, Offer, Peer, StandbyMessage};
+use bellwether_types::ids::{Identity, MachineId, Revision};
 use tokio::time::timeout;
 
 use super::connection::{Connection, End, RECEIPT_TIMEOUT};
 use super::wire::Message;
-use crate::election::{Fitness, Offer, Peer, StandbyMessage};
-use crate::ids::{Identity, MachineId, Revision};
 
 /// What the heartbeat port of a leader shows.
 #[derive(Debug)]

@@ -4,11 +4,12 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bellwether_election::Peer;
+use bellwether_process::clock;
+use bellwether_types::ids::Revision;
+use bellwether_types::time::Instant;
+
 use super::probe::{PortState, probe};
-use crate::clock;
-use crate::election::Peer;
-use crate::ids::Revision;
-use crate::time::Instant;
 
 /// The term whose leader has not answered since a heartbeat connection to it broke. A port that was always blocked shows
 /// nothing about the leader, so only a connection that has worked counts.

@@ -5,12 +5,11 @@
 
 use std::time::Duration;
 
+use bellwether_election::{Fitness, HeartbeatKey, Offer, Ping, StandbyMessage};
+use bellwether_types::ids::{DeputyId, Identity, MachineId, Revision};
+use bellwether_types::timings::LEASE_TTL_MAX;
 use bytes::{Buf as _, BufMut as _};
 use ring::hmac;
-
-use crate::election::{Fitness, HeartbeatKey, Offer, Ping, StandbyMessage};
-use crate::ids::{DeputyId, Identity, MachineId, Revision};
-use crate::timings::LEASE_TTL_MAX;
 
 const LENGTH_BYTES: usize = 2;
 const TAG_BYTES: usize = 32;

@@ -3,18 +3,18 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use super::StartAnswer;
-use crate::ids::Identity;
-use crate::input::HumanDuration;
-use crate::named::Named as _;
-use crate::once::{
+use bellwether_jobs::{
     JobName, JobRecord, RefusalReason, Report, RunState, SAME_TIME_WITHIN, StartDecision, StartRequest, Trouble,
     UnknownStartReason, rules,
 };
-use crate::time::WallTime;
-use crate::timestamps::{millis, parse_time, seconds};
+use bellwether_process::input::HumanDuration;
+use bellwether_process::timestamps::{millis, parse_time, seconds};
+use bellwether_types::ids::Identity;
+use bellwether_types::named::Named as _;
+use bellwether_types::time::WallTime;
+use serde::{Deserialize, Serialize};
+
+use super::StartAnswer;
 
 /// What an application must do if the store does not answer. This text follows the reason.
 pub(crate) const ASK_AGAIN: &str = "; do not start, and ask again with the same id";

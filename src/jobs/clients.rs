@@ -3,10 +3,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bellwether_jobs::JobName;
 use tokio::sync::watch;
 use tracing::warn;
-
-use crate::once::JobName;
 
 /// How long a client waits for one response. `bellwether once` gives a sidecar 4 s, and the libraries give it 5 s.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_millis(3500);

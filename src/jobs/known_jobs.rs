@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::once::{JOBS_MAX, JobName};
-use crate::time::Instant;
+use bellwether_jobs::{JOBS_MAX, JobName};
+use bellwether_types::time::Instant;
 
 /// How long a write without a response may still add its job. The stores give a write up after about ten seconds, and
 /// an API server after a minute.

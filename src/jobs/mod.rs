@@ -11,7 +11,18 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bellwether_core::response_time::ResponseTime;
+use bellwether_election::{Holder, RecordSpec};
+use bellwether_jobs::{
+    Ending, JOBS_MAX, JobMemory, JobName, JobObstacle, JobRecord, JobRequest, JobStep, JobTask, JobWrite,
+    RefusalReason, RunId, RunState, StartDecision, StartRequest, TRIES_MAX,
+};
+use bellwether_process::clock;
+use bellwether_store::formats::job::{UnreadableJob, read_record, record_json};
+use bellwether_store::{ConditionalWrite, NamedRecord, Records, Store, StoreError, WritePurpose};
+use bellwether_types::ids::Identity;
+use bellwether_types::records::{Lookup, Stored};
+use bellwether_types::response_time::ResponseTime;
+use bellwether_types::time::{Instant, WallTime};
 use tracing::warn;
 
 pub(crate) use self::answer::ASK_AGAIN;
@@ -20,17 +31,6 @@ use self::answer::{report_text, warning_text};
 pub use self::clients::{ANSWER_TIMEOUT, CLAIM_IS_SENT, WaitingClients};
 use self::known_jobs::KnownJobs;
 use self::turns::{Turn, Turns};
-use crate::clock;
-use crate::election::{Holder, RecordSpec};
-use crate::ids::Identity;
-use crate::once::{
-    self, Ending, JOBS_MAX, JobMemory, JobName, JobObstacle, JobRecord, JobRequest, JobStep, JobTask, JobWrite,
-    RefusalReason, RunId, RunState, StartDecision, StartRequest, TRIES_MAX,
-};
-use crate::records::{Lookup, Stored};
-use crate::stores::contract::{ConditionalWrite, NamedRecord, Records, Store, StoreError, WritePurpose};
-use crate::stores::formats::job::{UnreadableJob, read_record, record_json};
-use crate::time::{Instant, WallTime};
 
 /// A call that takes longer counts as an outage, unless the store is always that slow. The store limits each call itself.
 const OVERDUE_AFTER: Duration = Duration::from_secs(3);
@@ -192,7 +192,7 @@ impl Jobs {
         let task = JobTask::Start { ask: ask.clone(), may_begin: obstacle.is_none() };
         let answer =
             self.request(job, task, obstacle.unwrap_or_default(), clients).await?.expect("each start gets an answer");
-        let once::JobAnswer { decision, record, read, reports, written_report } = *answer;
+        let bellwether_jobs::JobAnswer { decision, record, read, reports, written_report } = *answer;
         // An application may not read the report in its answer.
         if let Some(report) = report_text(written_report.as_slice(), &record) {
             warn!(%job, report, "a scheduled job needs attention");
@@ -287,7 +287,7 @@ impl Jobs {
         task: JobTask,
         obstacle: &str,
         clients: Option<&WaitingClients>,
-    ) -> Result<Option<Box<once::JobAnswer>>, JobError> {
+    ) -> Result<Option<Box<bellwether_jobs::JobAnswer>>, JobError> {
         let arrived = clock::now().boot;
         let turn = self.turn_for(job, &task).await;
         if turn.is_ok() && !matches!(&task, JobTask::Start { ask, .. } if ask.taken_by.is_none()) {
@@ -355,7 +355,7 @@ impl Jobs {
         request: &mut JobRequest,
         clients: Option<&WaitingClients>,
         arrived: Instant,
-    ) -> Result<Result<Option<Box<once::JobAnswer>>, JobObstacle>, JobError> {
+    ) -> Result<Result<Option<Box<bellwether_jobs::JobAnswer>>, JobObstacle>, JobError> {
         let mut step = request.first_step(&mut self.memory(), clock::now());
         let mut read_time = Duration::ZERO;
         loop {

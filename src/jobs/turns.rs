@@ -6,9 +6,8 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bellwether_jobs::JOBS_MAX;
 use tokio::sync::oneshot;
-
-use crate::once::JOBS_MAX;
 
 /// One request for each job. A further request displaces the oldest, so one kind of request leaves room for the others.
 const WAITING_MAX: usize = JOBS_MAX;

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use bellwether_locks::{
+    Counts, Failure, GroupCounts, GroupName, LockEvent, LockName, REPLY_TIMEOUT, Reply, Request, ShardReply,
+    ShardRequest, Ticket, UnknownReason,
+};
+use bellwether_process::clock;
+use bellwether_types::time::Instant;
 use tokio::sync::oneshot;
 
 use super::state::SharedLocks;
-use super::{
-    Counts, Failure, GroupCounts, GroupName, GroupsJson, HoldersJson, LockEvent, LockName, REPLY_TIMEOUT, Reply,
-    Request, ShardReply, ShardRequest, Ticket, UnknownReason, list_groups, list_holders,
-};
-use crate::clock;
-use crate::time::Instant;
+use super::{GroupsJson, HoldersJson, list_groups, list_holders};
 
 /// Asks the locks of this process. Replies that need the store come only while the [driver](super::LockDriver) runs.
 #[derive(Clone, Debug)]

@@ -4,16 +4,16 @@ use std::pin::pin;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use bellwether_locks::{LockEvent, LockNotice, WatchReport};
+use bellwether_process::clock;
+use bellwether_store::Releases;
 use futures_util::StreamExt as _;
 use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, ReadyChunks};
 use tokio::time::Sleep;
 
 use super::state::{Order, SharedLocks, State};
-use super::{LockEvent, LockNotice, WatchReport};
-use crate::clock;
 use crate::driver::TURN_INTERVAL_MAX;
-use crate::stores::contract::Releases;
 
 /// Reports that arrive together cause calls that can share a request. More would delay the election's turn.
 const REPORTS_TOGETHER_MAX: usize = 64;

@@ -8,16 +8,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use bellwether_locks::ExpiryOperation::Move;
+use bellwether_locks::FailoverOperation::Rewrite;
+use bellwether_locks::{Answer, Call, Capabilities, Claim, Failure, Operation, Subject};
+use bellwether_store::{Answers, Claims, Releases, alone};
+use bellwether_types::ids::{Epoch, Server};
+use bellwether_types::protections::Sabotage;
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::sleep;
-
-use super::ExpiryOperation::Move;
-use super::FailoverOperation::Rewrite;
-use super::{Answer, Call, Capabilities, Claim, Failure, Operation, Subject};
-use crate::ids::{Epoch, Server};
-use crate::protections::Sabotage;
-use crate::stores::contract::{Answers, Claims, Releases, alone};
 
 /// A sidecar's later claims are checked this long after them, so that none waits and many share one check.
 const CHECK_DELAY: Duration = Duration::from_secs(1);

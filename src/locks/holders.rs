@@ -3,16 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::FailoverOperation::ReadServer;
-use super::PeerOperation::ListSessions;
-use super::{
-    Answer, Call, Claim, Failure, GROUPS_MAX, GroupCounts, GroupJson, GroupName, GroupsJson, HolderJson, HoldersJson,
-    LISTED_MAX, LockName, Operation, Raise, SLOTS_MAX, SessionId, SessionRecord, Slot, Space, Subject,
+use bellwether_locks::FailoverOperation::ReadServer;
+use bellwether_locks::PeerOperation::ListSessions;
+use bellwether_locks::{
+    Answer, Call, Claim, Failure, GROUPS_MAX, GroupCounts, GroupName, LISTED_MAX, LockName, Operation, Raise,
+    SLOTS_MAX, SessionId, SessionRecord, Slot, Space, Subject,
 };
-use crate::clock;
-use crate::ids::Server;
-use crate::input::HumanDuration;
-use crate::stores::contract::Claims;
+use bellwether_process::clock;
+use bellwether_process::input::HumanDuration;
+use bellwether_store::Claims;
+use bellwether_types::ids::Server;
+
+use super::{GroupJson, GroupsJson, HolderJson, HoldersJson};
 
 /// The holders of one lock, or of all. `timeout` is for each call.
 ///

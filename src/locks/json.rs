@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use bellwether_locks::{Claim, Grant, LockName, Process, Slot, UnknownReason};
+use bellwether_process::timestamps::{millis, seconds};
+use bellwether_types::ids::{Epoch, Identity, Revision, Term};
 use serde::{Deserialize, Serialize};
-
-use super::{Claim, Grant, LockName, Process, Slot, UnknownReason};
-use crate::ids::{Epoch, Identity, Revision, Term};
-use crate::timestamps::{millis, seconds};
 
 /// 200: the owner holds the lock. Both times are rounded down.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]

@@ -15,7 +15,9 @@ mod state;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use bellwether_core::locks::*;
+use bellwether_locks::LockSettings;
+use bellwether_process::input::HumanDuration;
+use bellwether_store::Claims;
 
 pub use self::client::LockClient;
 pub use self::driver::LockDriver;
@@ -24,8 +26,6 @@ pub use self::holders::{list_groups, list_holders, why_limited};
 pub use self::json::{GrantJson, HeldJson, HolderJson, HoldersJson, UnknownJson};
 pub use self::shards_json::{GroupJson, GroupsJson, MemberJson, ShardJson, ShardListJson, StoppingJson};
 use self::state::SharedLocks;
-use crate::input::HumanDuration;
-use crate::stores::contract::Claims;
 
 /// The locks of one process. They send nothing and set no timer before the first request.
 pub fn start(claims: Arc<dyn Claims>, settings: LockSettings) -> (LockClient, LockDriver) {

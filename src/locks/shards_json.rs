@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_locks::{Capabilities, Claim, GroupName, ShardList, Slot, StoppingShard};
+use bellwether_process::timestamps::{millis, seconds};
 use serde::{Deserialize, Serialize};
-
-use super::{Capabilities, Claim, GroupName, ShardList, Slot, StoppingShard};
-use crate::timestamps::{millis, seconds};
 
 /// 200: the owner's shards. Both times are rounded down.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]

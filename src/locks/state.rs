@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use bellwether_locks::{Call, LockEffect, LockEvent, LockNotice, LockSettings, Locks, Reply, ShardReply, Ticket};
+use bellwether_process::clock;
+use bellwether_store::Claims;
+use bellwether_types::time::Instant;
 use tokio::sync::{Notify, Semaphore, oneshot};
-
-use super::{Call, LockEffect, LockEvent, LockNotice, LockSettings, Locks, Reply, ShardReply, Ticket};
-use crate::clock;
-use crate::stores::contract::Claims;
-use crate::time::Instant;
 
 /// How many lists for people are read at a time. They must leave the store's connections to the claims.
 const LISTS_MAX: usize = 1;

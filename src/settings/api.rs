@@ -4,9 +4,10 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
+use bellwether_process::input::FaultPhrase;
+
 use crate::api::HttpListen;
 use crate::health::HostPort;
-use crate::input::FaultPhrase;
 
 /// The address at which a client connects to a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,15 +3,16 @@
 use std::path::Path;
 use std::time::Duration;
 
+use bellwether_process::input::{
+    FaultPhrase, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, clean, flags, parse_duration, whole_number,
+};
+use bellwether_supervisor::SHELL;
+
 use super::environment::ProcessEnvironment;
 use super::listen::check_socket_path;
 use super::pod_health::{is_pod, parse_pod};
 use super::work::CommandFlags;
 use crate::health::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, ProbeTarget, Thresholds};
-use crate::input::{
-    FaultPhrase, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, clean, flags, parse_duration, whole_number,
-};
-use crate::work::SHELL;
 use hyper::Uri;
 
 /// The most expensive probe starts a shell, which takes some milliseconds. A shorter interval would only waste

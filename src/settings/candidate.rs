@@ -1,9 +1,11 @@
 //! The settings of this candidate: `--identity`, `--epoch`, `--pod-revision`.
 
+use bellwether_process::input::{
+    FaultPhrase, Faults, Flag, Takes, check_identity, check_pod_revision, flags, whole_number,
+};
+use bellwether_types::ids::{Epoch, Identity, PodRevision};
 use ring::digest::{SHA256, digest};
 
-use crate::ids::{Epoch, Identity, PodRevision};
-use crate::input::{FaultPhrase, Faults, Flag, Takes, check_identity, check_pod_revision, flags, whole_number};
 use crate::settings::environment::ProcessEnvironment;
 
 /// A longer `--pod-revision` is shortened to the length of a label's value. A Lease lists the revisions of three standbys in

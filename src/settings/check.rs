@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use bellwether_process::input::{ConfigFault, Faults, Flag, Takes, flags};
+
 use super::run_flags::RunFlags;
 use super::status::{FORMATS, STORE_TIMEOUT, StatusFormat};
-use crate::input::{ConfigFault, Faults, Flag, Takes, flags};
 
 flags! {
     /// The command line of `bellwether check`.

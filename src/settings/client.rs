@@ -3,7 +3,8 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use crate::input::{Faults, Flag, Takes, flags, variable};
+use bellwether_process::input::{Faults, Flag, Takes, flags, variable};
+
 use crate::settings::{ApiAddress, HTTP_PORT, parse_http_item};
 
 /// On loopback an answer takes a millisecond. 1 s is also the default of Kubernetes for a probe.

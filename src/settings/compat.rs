@@ -1,9 +1,10 @@
 //! `--compat`: translates the flags and variables of another sidecar into ours, before any setting is parsed.
 
+use bellwether_process::input::{Faults, Setting};
+
 use super::run_flags::CompatFlags;
 use super::{RunFlags, default_telemetry};
 use crate::api::Compat;
-use crate::input::{Faults, Setting};
 use crate::settings::environment::ProcessEnvironment;
 
 type FlagOf = fn(&mut RunFlags) -> &mut Setting;

@@ -3,13 +3,14 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use bellwether_election::Participation;
+use bellwether_process::input::Faults;
+
 use super::environment::{POD_IP_VARIABLE, ProcessEnvironment};
 use super::heartbeat::parse_machine;
 use super::listen::HEARTBEAT_PORT;
 use super::run_flags::RunFlags;
-use crate::election::Participation;
 use crate::heartbeat::HeartbeatConfig;
-use crate::input::Faults;
 use crate::sidecar::Config;
 
 /// Gives `config` the default deputy, or the reason why it has none. Outside a pod there is no such default.

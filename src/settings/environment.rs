@@ -2,7 +2,8 @@
 
 use std::net::IpAddr;
 
-use crate::input::{StoreEnvironment, text_of};
+use bellwether_process::input::{StoreEnvironment, text_of};
+
 use crate::survey::TrialEtcd;
 
 /// The election's label of this pod, from the downward API. It has no flag, because an empty value has a meaning.

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_process::input::{ConfigFault, Faults, Flag, StoreEnvironment, Takes, flags};
+use bellwether_store::Store;
+use bellwether_types::ids::Identity;
+
 use super::source::refuse_unused_kubeconfig;
 use super::status::STORE_TIMEOUT;
-use crate::ids::Identity;
-use crate::input::{ConfigFault, Faults, Flag, StoreEnvironment, Takes, flags};
-use crate::stores::contract::Store;
-use crate::stores::settings::StoreFlags;
+use crate::stores::StoreFlags;
 
 flags! {
     /// The command line of `bellwether force-release`.

@@ -3,15 +3,16 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use bellwether_election::Participation;
+use bellwether_process::input::{AlreadyReported, FaultPhrase, Faults, Flag, Takes, flags, parse_duration};
+use bellwether_store::StoreDescription;
+
 use super::environment::{FAILOVER_TIME_OFF, ProcessEnvironment};
 use super::leader_port::{LeaderPortFlags, is_of_a_service, parse_advertise};
 use super::listen::{HEARTBEAT_PORT, parse_heartbeat_port};
 use super::related::RelatedFlags;
-use crate::election::Participation;
 use crate::health::HostPort;
 use crate::heartbeat::HeartbeatConfig;
-use crate::input::{AlreadyReported, FaultPhrase, Faults, Flag, Takes, flags, parse_duration};
-use crate::stores::contract::StoreDescription;
 
 flags! {
     pub struct DeputyFlags under "Fast failover with a deputy" {

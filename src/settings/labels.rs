@@ -1,12 +1,15 @@
 //! The label of the pod: its key, its values, and the API server that stores it.
 
+use bellwether_kubernetes_client::ApiServerAccess;
+use bellwether_kubernetes_pod::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
+use bellwether_process::input::{
+    FaultPhrase, Faults, Flag, Takes, check_election, check_label_key, flags, redacted_path,
+};
+use bellwether_store::StoreDescription;
+use bellwether_store_lease::{NoApiServer, find_api_server};
+
 use super::lock_label::{ELECTION_KEY, key_of, lock_label_value, store_annotation_value};
 use super::own_pod::{PodFlags, PodNames, PodSettings};
-use crate::input::{FaultPhrase, Faults, Flag, Takes, check_election, check_label_key, flags, redacted_path};
-use crate::pod::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
-use crate::stores::contract::StoreDescription;
-use crate::stores::kubernetes::ApiServerAccess;
-use crate::stores::lease::{NoApiServer, find_api_server};
 
 const TERM_KEY: &str = "bellwether.dev/term";
 
@@ -166,8 +169,9 @@ fn parse_labels(flags: &LabelFlags, lock: Option<&StoreDescription>, faults: &mu
 
 #[cfg(test)]
 mod tests {
+    use bellwether_kubernetes_pod::OwnPod;
+
     use super::*;
-    use crate::pod::OwnPod;
     use crate::settings::environment::ProcessEnvironment;
     use crate::settings::testing::{fault, faults, in_a_pod, outside_a_cluster, parse_in};
 

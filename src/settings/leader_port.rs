@@ -2,14 +2,15 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use bellwether_election::Participation;
+use bellwether_process::input::{FaultPhrase, Faults, Flag, Setting, Takes, flags, whole_number};
+use bellwether_proxy::LeaderPortConfig;
+use bellwether_types::ids::{Address, Protocol};
+
 use super::listen::{loopbacks, parse_leader_port};
 use super::related::RelatedFlags;
 use crate::api::HttpListen;
-use crate::election::Participation;
 use crate::health::HostPort;
-use crate::ids::{Address, Protocol};
-use crate::input::{FaultPhrase, Faults, Flag, Setting, Takes, flags, whole_number};
-use crate::leader_port::LeaderPortConfig;
 use crate::settings::environment::ProcessEnvironment;
 
 /// The longest name that DNS allows.

@@ -3,8 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
+use bellwether_process::input::{FaultPhrase, Faults, Flag, Setting, Takes, clean, flags, whole_number};
+
 use crate::api::HttpListen;
-use crate::input::{FaultPhrase, Faults, Flag, Setting, Takes, clean, flags, whole_number};
 
 /// The port of the local API.
 pub const HTTP_PORT: u16 = 4040;

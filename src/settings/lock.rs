@@ -3,17 +3,18 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
+use bellwether_locks::{LockName, SLOTS_MAX};
+use bellwether_process::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags};
+use bellwether_types::ids::{Epoch, Identity};
+use bellwether_types::timings::{StopTime, Timings};
+
 use super::candidate::{takes_epoch, takes_identity};
 use super::client::ApiFlags;
 use super::environment::ProcessEnvironment;
 use super::source::{Source, Target, parse_target, takes_source};
 use super::timings::parse_timings_of_command;
 use super::work::{parse_max_run, takes_exit_code};
-use crate::ids::{Epoch, Identity};
-use crate::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags};
-use crate::locks::{LockName, SLOTS_MAX};
-use crate::stores::settings::StoreFlags;
-use crate::timings::{StopTime, Timings};
+use crate::stores::StoreFlags;
 
 /// The command line of `bellwether lock`.
 #[derive(clap::Args, Clone, Debug)]

@@ -1,9 +1,8 @@
 //! The label and the annotation with which a pod shows its lock and its store. Sidecars of all versions compare their
 //! values, so the value of a lock or of an address must never change.
 
+use bellwether_store::StoreDescription;
 use ring::digest::{SHA256, digest};
-
-use crate::stores::contract::StoreDescription;
 
 pub(super) const ELECTION_KEY: &str = "bellwether.dev/election";
 
@@ -40,8 +39,9 @@ fn short_hash(text: &str) -> String {
 mod tests {
     use std::collections::BTreeSet;
 
+    use bellwether_kubernetes_pod::PodLabelConfig;
+
     use super::*;
-    use crate::pod::PodLabelConfig;
     use crate::settings::testing::{in_a_pod, parse_in};
 
     fn value(flags: &str) -> String {

@@ -1,6 +1,7 @@
 //! The format and the level of the log.
 
-use crate::input::{Faults, Flag, Takes, flags};
+use bellwether_process::input::{Faults, Flag, Takes, flags};
+
 use crate::telemetry::logs::{LogConfig, LogFormat, LogLevel};
 
 const FORMATS: [(&str, LogFormat); 3] =

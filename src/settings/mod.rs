@@ -1,6 +1,6 @@
 //! Flags and variables. Builds the settings of the parts below it, and none of them imports this.
 //!
-//! Each file declares its flags with [`flags!`](crate::flags), and parses them.
+//! Each file declares its flags with [`flags!`](bellwether_process::flags), and parses them.
 
 mod api;
 mod app_health;

@@ -4,19 +4,20 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::time::Duration;
 
+use bellwether_jobs::{JobInterval, JobName, KeepAlive, RunLimits};
+use bellwether_process::clock;
+use bellwether_process::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags, parse_duration};
+use bellwether_types::ids::Identity;
+use bellwether_types::timings::StopTime;
+
 use super::candidate::takes_identity;
 use super::client::ApiFlags;
 use super::source::{Source, Target, parse_target, takes_source};
 use super::timings::parse_timings_of_command;
 use super::work::{parse_max_run, takes_exit_code};
-use crate::clock;
-use crate::ids::Identity;
-use crate::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags, parse_duration};
 use crate::jobs::schedule::{Schedule, Zone};
-use crate::once::{JobInterval, JobName, KeepAlive, RunLimits};
 use crate::settings::environment::ProcessEnvironment;
-use crate::stores::settings::StoreFlags;
-use crate::timings::StopTime;
+use crate::stores::StoreFlags;
 
 /// Long enough for an etcd member to restart, and short enough that cron soon sends its mail.
 const WAIT_DEFAULT: Duration = Duration::from_mins(1);

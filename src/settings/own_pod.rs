@@ -1,12 +1,13 @@
 //! The pod of this sidecar, and how to reach the API server.
 
-use crate::input::{
+use bellwether_kubernetes_client::ApiServerAccess;
+use bellwether_kubernetes_pod::{OwnPod, PodLabelConfig};
+use bellwether_process::input::{
     Faults, Flag, Setting, Takes, check_container_name, check_namespace, check_pod_name, flags, redacted_path,
 };
-use crate::pod::{OwnPod, PodLabelConfig};
+use bellwether_store_lease::{KubeconfigFlags, LeaseByKubeconfig, find_api_server};
+
 use crate::settings::environment::ProcessEnvironment;
-use crate::stores::kubernetes::ApiServerAccess;
-use crate::stores::lease::{KubeconfigFlags, LeaseByKubeconfig, find_api_server};
 
 flags! {
     pub struct PodFlags {

@@ -2,6 +2,13 @@
 
 use std::net::SocketAddr;
 
+use bellwether_kubernetes_pod::PodLabelConfig;
+use bellwether_process::input::{Faults, Setting};
+use bellwether_proxy::LeaderPortConfig;
+use bellwether_store::Store;
+use bellwether_store_lease::LeaseByKubeconfig;
+use bellwether_types::timings::StopTime;
+
 use super::app_health::{parse_command_health_delay, parse_health};
 use super::candidate::parse_candidate;
 use super::compat::translate;
@@ -23,14 +30,8 @@ use crate::api::{HttpConfig, HttpListen};
 use crate::driver::ElectionConfig;
 use crate::health::PodHealthConfig;
 use crate::heartbeat::HeartbeatConfig;
-use crate::input::{Faults, Setting};
-use crate::leader_port::LeaderPortConfig;
-use crate::pod::PodLabelConfig;
 use crate::sidecar::Config;
-use crate::stores::contract::Store;
-use crate::stores::lease::LeaseByKubeconfig;
-use crate::stores::settings::StoreFlags;
-use crate::timings::StopTime;
+use crate::stores::StoreFlags;
 
 impl Config {
     /// Parses everything `bellwether run` was given, or with a command `bellwether exec`. It adds all faults, not only
@@ -160,12 +161,13 @@ fn warnings(config: &Config) -> Vec<String> {
 mod tests {
     use std::time::Duration;
 
+    use bellwether_types::ids::{Epoch, Identity, PodRevision};
+    use bellwether_types::timings::{Timings, TimingsRequest};
+
     use super::*;
-    use crate::ids::{Epoch, Identity, PodRevision};
     use crate::settings::testing::{config, fault, in_a_pod, outside_a_cluster, parse_in};
     use crate::settings::{default_http, default_telemetry};
     use crate::telemetry::logs::{LogConfig, LogFormat, LogLevel};
-    use crate::timings::{Timings, TimingsRequest};
 
     #[test]
     fn two_flags_are_enough_and_everything_else_has_its_documented_default() {
@@ -276,7 +278,7 @@ mod tests {
         let lock = config("--lock queue --lock-key /jobs").election.lock().clone();
         assert_eq!(
             lock.key().map(|key| (key.layout(), key.as_str())),
-            Some((crate::election::etcd::Layout::Queue, "/jobs"))
+            Some((bellwether_election::etcd::Layout::Queue, "/jobs"))
         );
     }
 

@@ -1,10 +1,11 @@
 //! Whether this sidecar is a candidate or an observer.
 
+use bellwether_election::Participation;
+use bellwether_kubernetes_pod::{LabelOffReason, PodLabelConfig};
+use bellwether_process::input::{Faults, Flag, Setting, Takes, flags};
+
 use super::app_health::AppHealthFlags;
 use super::work::{CommandFlags, WorkFlags};
-use crate::election::Participation;
-use crate::input::{Faults, Flag, Setting, Takes, flags};
-use crate::pod::{LabelOffReason, PodLabelConfig};
 use crate::settings::environment::{POD_ELECTION_VARIABLE, ProcessEnvironment};
 use crate::sidecar::Config;
 

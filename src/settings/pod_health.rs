@@ -1,7 +1,8 @@
 //! `--app-health pod`: the status of the pod shows whether its containers run.
 
+use bellwether_process::input::{FaultPhrase, check_container_name};
+
 use crate::health::PodOptions;
-use crate::input::{FaultPhrase, check_container_name};
 
 /// Whether this target means the pod.
 pub(super) fn is_pod(text: &str) -> bool {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use bellwether_election::Participation;
+use bellwether_process::input::{FaultPhrase, Faults, Flag, HumanDuration, Takes, flags, parse_duration, whole_number};
+use bellwether_types::ids::Priority;
+
 use super::related::RelatedFlags;
-use crate::election::Participation;
-use crate::ids::Priority;
-use crate::input::{FaultPhrase, Faults, Flag, HumanDuration, Takes, flags, parse_duration, whole_number};
 use crate::sidecar::Preference;
 
 /// Enough for a priority for each candidate of the largest election.

@@ -1,9 +1,10 @@
 //! The flags that other groups of flags depend on, or conflict with.
 
+use bellwether_process::input::Setting;
+use bellwether_store_etcd::EtcdFlags;
+
 use super::part::PartFlags;
-use crate::input::Setting;
-use crate::stores::etcd::EtcdFlags;
-use crate::stores::settings::LockFlags;
+use crate::stores::LockFlags;
 
 /// What the parser of a group may read besides its own flags.
 pub(super) struct RelatedFlags<'a> {

@@ -1,6 +1,8 @@
 //! The flags of `bellwether run`. Each group is declared next to its parser, except for the flags of `compat`, whose
 //! parser rewrites the other groups.
 
+use bellwether_process::input::{Flag, Takes, flags};
+
 use super::app_health::AppHealthFlags;
 use super::candidate::CandidateFlags;
 use super::heartbeat::DeputyFlags;
@@ -15,8 +17,7 @@ use super::state_dir::StateFlags;
 use super::timings::TimingFlags;
 use super::work::WorkFlags;
 use crate::api::Compat;
-use crate::input::{Flag, Takes, flags};
-use crate::stores::settings::LockFlags;
+use crate::stores::LockFlags;
 
 flags! {
     /// All flags of `bellwether run`, in the order of its help.

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use bellwether_process::input::{Faults, Flag, Setting, Takes, variable};
+use bellwether_store::Store;
+use bellwether_types::ids::Identity;
+
 use super::ApiAddress;
 use super::client::ApiFlags;
 use super::environment::ProcessEnvironment;
 use super::wanted::WantedSidecar;
-use crate::ids::Identity;
-use crate::input::{Faults, Flag, Setting, Takes, variable};
-use crate::stores::contract::Store;
-use crate::stores::settings::StoreFlags;
+use crate::stores::StoreFlags;
 
 /// `--from`: the API of a sidecar, or the store of the lock.
 #[derive(Clone, Copy)]

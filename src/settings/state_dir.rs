@@ -4,9 +4,10 @@ use std::ffi::OsString;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use bellwether_process::input::{Faults, Flag, Takes, flags};
+use bellwether_store::StoreDescription;
+
 use super::related::RelatedFlags;
-use crate::input::{Faults, Flag, Takes, flags};
-use crate::stores::contract::StoreDescription;
 
 /// The most symbolic links that Linux follows in one path.
 const LINKS_MAX: usize = 40;

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_process::input::{ConfigFault, Faults, Flag, Setting, StoreEnvironment, Takes, flags};
+use bellwether_store::{Store, SurveyScope};
+
 use super::ApiAddress;
 use super::client::{ApiFlags, SIDECAR_TIMEOUT};
 use super::source::{Source, StoreSigns, refuse_unused_kubeconfig, takes_source};
 use super::wanted::WantedSidecar;
-use crate::input::{ConfigFault, Faults, Flag, Setting, StoreEnvironment, Takes, flags};
-use crate::stores::contract::{Store, SurveyScope};
-use crate::stores::settings::StoreFlags;
+use crate::stores::StoreFlags;
 
 /// For each server. It includes the connection, TLS, the slow hash of a password, and 5 s for a silent name server.
 pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(10);

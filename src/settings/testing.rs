@@ -1,8 +1,8 @@
 //! Configurations for unit tests, from the flags that a user would write.
 
+use bellwether_process::input::{ElectionVariables, Faults, StoreEnvironment, VariableNames};
 use clap::{Args as _, FromArgMatches as _};
 
-use crate::input::{ElectionVariables, Faults, StoreEnvironment, VariableNames};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{CommandFlags, RunFlags};
 use crate::sidecar::Config;

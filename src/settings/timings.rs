@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use super::environment::{ProcessEnvironment, SESSION_TTL_VARIABLE};
-use crate::input::{AlreadyReported, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, flags, parse_duration};
-use crate::stores::contract::{LockAddress, StoreDescription};
-use crate::timings::{
+use bellwether_process::input::{
+    AlreadyReported, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, flags, parse_duration,
+};
+use bellwether_store::{LockAddress, StoreDescription};
+use bellwether_types::timings::{
     ANSWER_VALIDITY_DEFAULT, ETCD_ELECTION_SAFE_TTL, LEASE_TTL_DEFAULT, StopTime, TimingFault, Timings, TimingsRequest,
 };
+
+use super::environment::{ProcessEnvironment, SESSION_TTL_VARIABLE};
 
 /// Standbys that use client-go tell two renewals of a Lease apart only if their times differ by a second.
 const LEASE_RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);

@@ -2,11 +2,11 @@
 
 use std::cell::RefCell;
 
+use bellwether_process::input::{Setting, printable};
 use thiserror::Error;
 
 use super::ApiAddress;
-use crate::input::{Setting, printable};
-use crate::stores::settings::LockFlags;
+use crate::stores::LockFlags;
 
 /// Only typed flags must match, because a container has the settings of its own sidecar in its environment.
 #[derive(Clone, Debug)]

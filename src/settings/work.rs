@@ -4,9 +4,9 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::input::{AlreadyReported, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, flags};
-use crate::timings::{RELEASE_RESERVE, StopTime, Timings};
-use crate::work::{KillMode, LAST_SIGTERM_LEAD, Restart, SHELL, WorkConfig};
+use bellwether_process::input::{AlreadyReported, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, flags};
+use bellwether_supervisor::{KillMode, LAST_SIGTERM_LEAD, Restart, SHELL, WorkConfig};
+use bellwether_types::timings::{RELEASE_RESERVE, StopTime, Timings};
 
 /// The default time limit for a hook. It is long enough to move an IP address or to promote a database. It is short
 /// enough that a hook that hangs does not leave the election without a working leader.

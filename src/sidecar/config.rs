@@ -4,16 +4,17 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bellwether_kubernetes_pod::{LabelOffReason, OwnPod, PodLabelConfig};
+use bellwether_proxy::LeaderPortConfig;
+use bellwether_supervisor::WorkConfig;
+use bellwether_types::ids::Priority;
+
 use crate::api::{Compat, HttpConfig};
 use crate::driver::ElectionConfig;
 use crate::health::{AppHealthConfig, ProbeConfig};
 use crate::heartbeat::HeartbeatConfig;
-use crate::ids::Priority;
-use crate::leader_port::LeaderPortConfig;
-use crate::pod::{LabelOffReason, OwnPod, PodLabelConfig};
 use crate::survey::TrialEtcd;
 use crate::telemetry::logs::LogConfig;
-use crate::work::WorkConfig;
 
 /// Everything `bellwether run` needs to know.
 #[derive(Clone, Debug)]

@@ -2,16 +2,16 @@
 
 use std::io;
 
+use bellwether_kubernetes_pod::KubernetesError;
+use bellwether_proxy::LeaderPortError;
+use bellwether_store::StoreError;
+use bellwether_supervisor::WorkError;
 use thiserror::Error;
 use tokio::task::JoinError;
 
 use super::state_dir::{BOOT_ID, StateDirError};
 use crate::api::HttpError;
 use crate::health::AppHealthError;
-use crate::leader_port::LeaderPortError;
-use crate::pod::KubernetesError;
-use crate::stores::contract::StoreError;
-use crate::work::WorkError;
 
 /// Why the sidecar ended without an orderly shutdown.
 #[derive(Debug, Error)]

@@ -1,13 +1,13 @@
 //! Opens the heartbeat port. The default deputy gives way if the port is another program's.
 
+use bellwether_election::{HeartbeatKey, Peer};
+use bellwether_kubernetes_pod::container_with_port;
 use tokio::net::TcpListener;
 
 use super::random::random_bytes;
 use super::state_dir::BOOT_ID;
 use super::{Config, SidecarError};
 use crate::api::{HttpError, listen_on};
-use crate::election::{HeartbeatKey, Peer};
-use crate::pod::container_with_port;
 
 /// `None`: `config` has no deputy, or has none any more.
 pub(super) async fn open_heartbeat_port(config: &mut Config) -> Result<Option<(Peer, TcpListener)>, SidecarError> {

@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
+use bellwether_election::Participation;
+use bellwether_locks::LockSettings;
+use bellwether_process::clock;
+use bellwether_process::input::HumanDuration;
+use bellwether_store::{Claims as _, ClaimsUser};
+use bellwether_types::time::Instant;
+use bellwether_types::timings::Timings;
 use futures_util::future::{OptionFuture, join};
 use tokio::task::{JoinError, JoinSet};
 use tracing::{info, warn};
 
-use crate::clock;
 use crate::driver::ElectionConfig;
-use crate::election::Participation;
-use crate::input::HumanDuration;
-use crate::locks::{self, EpochGuard, IfBehind, LockClient, LockSettings};
-use crate::stores::contract::{Claims as _, ClaimsUser};
+use crate::locks::{self, EpochGuard, IfBehind, LockClient};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::report::LockReporter;
-use crate::time::Instant;
-use crate::timings::Timings;
 
 pub(super) struct SidecarLocks {
     pub(super) client: LockClient,

@@ -4,6 +4,7 @@
 mod config;
 mod error;
 mod heartbeat_port;
+mod leader_port;
 mod locks;
 mod pod_reports;
 mod random;
@@ -14,6 +15,15 @@ pub mod state_dir;
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use bellwether_election::{AppHealth, Effect, Event, Notice};
+use bellwether_kubernetes_pod::{KubernetesReport, PodLabel};
+use bellwether_process::clock;
+use bellwether_process::signals::{Signal, Signals};
+use bellwether_proxy::LeaderPort;
+use bellwether_store::LockReport;
+use bellwether_supervisor::{OrphanReaper, Work};
+use bellwether_types::ids::OpId;
+use bellwether_types::time::{ClockReading, Instant};
 use futures_util::FutureExt as _;
 use futures_util::future::OptionFuture;
 use signal_hook::consts::{SIGINT, SIGTSTP};
@@ -23,26 +33,18 @@ use tracing::{info, warn};
 
 pub use self::config::{Config, Preference};
 pub use self::error::SidecarError;
+use self::leader_port::Observer;
 use self::locks::SidecarLocks;
 use self::random::random;
 use self::rollout_gate::FirstProbe;
 use self::state_dir::StateDir;
 use crate::api::{HttpError, Shared};
-use crate::clock;
 use crate::driver::{Election, TURN_INTERVAL_MAX, Turn};
-use crate::election::{AppHealth, Effect, Event, Notice};
 use crate::health::{AppHealthReport, AppProbes, CommandProbes, StopReason};
 use crate::heartbeat::Heartbeat;
-use crate::ids::OpId;
-use crate::leader_port::{LeaderPort, Observer};
-use crate::pod::{KubernetesReport, PodLabel};
-use crate::signals::{Signal, Signals};
-use crate::stores::contract::LockReport;
 use crate::survey::Suspicion;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::report::{LeadEvents, Reporter, warning_event};
-use crate::time::{ClockReading, Instant};
-use crate::work::{OrphanReaper, Work};
 
 /// Runs the sidecar until its candidate has stopped. Returns the command's exit code if that exit caused the stop.
 ///
@@ -139,7 +141,8 @@ impl Process {
             let Some((port, port_config)) = leader_port.zip(config.leader_port.as_ref()) else {
                 return Ok::<_, SidecarError>(());
             };
-            Ok(Box::pin(port.finish(Observer::new(&config.election, port_config, random()?))).await?)
+            let observer = Observer::new(&config.election, port_config, random()?);
+            Ok(Box::pin(port.finish(async |views| observer.follow(views).await)).await?)
         };
         let ((), closed, released) = tokio::select! {
             all = async { tokio::join!(leave, close_port, drain) } => all,

@@ -1,9 +1,9 @@
 //! What the candidate must know of the reports about its pod.
 
-use crate::election::{Event, PodFault};
-use crate::pod::{KubernetesReport, PodLife};
-use crate::stores::kubernetes::{ApiCode, ApiOperation};
-use crate::time::Instant;
+use bellwether_election::{Event, PodFault};
+use bellwether_kubernetes_client::{ApiCode, ApiOperation};
+use bellwether_kubernetes_pod::{KubernetesReport, PodLife};
+use bellwether_types::time::Instant;
 
 /// The event for the candidate, if this report has one. `own_pod` is the name of the pod that this sidecar labels.
 pub(super) fn event_of(report: KubernetesReport, now: Instant, own_pod: Option<&str>) -> Option<Event> {

@@ -9,6 +9,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_election::{AppHealth, Event, NotLeading, StoreContact, View};
+use bellwether_kubernetes_client::{ApiCode, ApiFault};
+use bellwether_kubernetes_pod::{LabelConfig, OtherRevisions, PodLabelConfig, Rollout};
+use bellwether_process::clock;
+use bellwether_process::input::HumanDuration;
+use bellwether_store::{CheckRequest, Store};
+use bellwether_types::backoff::Backoff;
+use bellwether_types::time::Instant;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -16,15 +24,7 @@ use tracing::{info, warn};
 use super::Config;
 use super::state_dir::{ReadyMark, StateDir};
 use crate::api::Shared;
-use crate::backoff::Backoff;
-use crate::clock;
-use crate::election::{AppHealth, Event, NotLeading, StoreContact, View};
 use crate::health::AppHealthConfig;
-use crate::input::HumanDuration;
-use crate::pod::{LabelConfig, OtherRevisions, PodLabelConfig, Rollout};
-use crate::stores::contract::{CheckRequest, Store};
-use crate::stores::kubernetes::{ApiCode, ApiFault};
-use crate::time::Instant;
 
 /// A pod must not stay out of service only because it cannot reach the API server.
 const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -3,12 +3,21 @@
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::sync::Arc;
 
+use bellwether_election::{AppHealthCheck, Participation, Recovery, Settings};
+use bellwether_kubernetes_pod::{CandidateInfo, PodFollower, PodLabel, PodLabelConfig};
+use bellwether_process::clock;
+use bellwether_process::input::{HumanDuration, LOCK_OWNER_VARIABLE};
+use bellwether_process::signals::{Signals, restore_default_sigchld};
+use bellwether_proxy::LeaderPortConfig;
+use bellwether_supervisor::{OrphanReaper, Work, WorkError};
+use bellwether_types::ids::{Address, Nonce};
 use futures_util::future::OptionFuture;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use super::heartbeat_port::open_heartbeat_port;
+use super::leader_port::{BoundPort, PortSidecar};
 use super::locks::SidecarLocks;
 use super::random::random;
 use super::rollout_gate::{FirstProbe, RolloutGate};
@@ -18,21 +27,14 @@ use crate::api::{
     BoundServer, HttpError, LocalApi, Shared, SidecarInfo, StoreClients, Telemetry, follow_jobs,
     install_sigcont_handler, raise_open_file_limit,
 };
-use crate::clock;
 use crate::driver::{Election, ElectionConfig};
-use crate::election::{AppHealthCheck, Participation, Recovery, Settings};
 use crate::health::{AppHealthConfig, AppProbes, CommandProbes};
 use crate::heartbeat::{Heartbeat, SilentLeader};
-use crate::ids::{Address, Nonce};
-use crate::input::HumanDuration;
 use crate::jobs::Jobs;
-use crate::leader_port::{self, BoundPort, LeaderPortConfig};
-use crate::pod::{CandidateInfo, PodFollower, PodLabel, PodLabelConfig};
-use crate::signals::{Signals, restore_default_sigchld};
+use crate::stores::child_environment;
 use crate::survey::{Obstacles, StoreReader, Suspicion, warn_of_long_waits, warn_of_missing_holder};
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
 use crate::telemetry::report::{LeadEvents, Reporter};
-use crate::work::{OrphanReaper, Work};
 
 /// Resignations that wait for the loop, which handles each in microseconds. Further ones are refused.
 const COMMANDS_MAX: usize = 4;
@@ -48,7 +50,7 @@ pub(super) async fn start(config: &mut Config) -> Result<Process, SidecarError> 
     let silent_leader = SilentLeader::new(me.timings.lease_ttl());
     let nonce = Nonce(random()?);
     let lock = me.store.lock(&me.identity, nonce, &me.timings)?;
-    let work = Work::new(config.work.as_ref(), me, locked_files(state_dir.as_ref(), lock.sign_of_life())?)?;
+    let work = new_work(config, locked_files(state_dir.as_ref(), lock.sign_of_life())?)?;
     let recovery = state_dir.as_mut().map_or(Recovery::Nothing, StateDir::inherit);
     let (saves_state, key) = (state_dir.is_some(), peer.as_ref().map(|peer| peer.key));
     let settings = Settings { nonce, recovery: recovery.clone(), saves_state, heartbeat: peer, ..settings(config)? };
@@ -73,9 +75,9 @@ pub(super) async fn start(config: &mut Config) -> Result<Process, SidecarError> 
     let mut listeners = serve(local_api, telemetry, &shared);
     listeners.extend(follower.map(PodFollower::run));
     let first_probe = start_gate(config, &shared, state_dir.as_ref(), &pod_label, &mut listeners);
-    let first_view = Arc::clone(&election.views().borrow());
     let leader_port = bound_port.map(|port| {
-        port.serve(me.name(), Arc::clone(&shared), &metrics, first_view, port_files, silent_leader.clone())
+        let sidecar = PortSidecar { shared: Arc::clone(&shared), silent_leader: silent_leader.clone() };
+        port.serve(me.name(), sidecar, &metrics, Arc::clone(&election.views().borrow()), port_files)
     });
     let silent_leader = leader_port.is_some().then_some(silent_leader);
     Ok(Process {
@@ -186,7 +188,7 @@ fn start_probes(config: &Config, recovery: &Recovery, follower: Option<&mut PodF
 /// Also raises the limit of open files, and returns how many of them the leader port may open.
 async fn bind_local_api(config: &Config) -> Result<(BoundServer, u64), SidecarError> {
     let local_api = LocalApi::bind(&config.http).await?;
-    let for_port = if config.leader_port.is_some() { leader_port::FILES_WANTED } else { 0 };
+    let for_port = if config.leader_port.is_some() { bellwether_proxy::FILES_WANTED } else { 0 };
     let for_api: u64 = local_api.addresses().iter().map(|_| LocalApi::MORE_FILES_PER_ADDRESS).sum();
     let allowed = raise_open_file_limit(for_port + for_api).unwrap_or_else(|error| {
         warn!(%error, "cannot raise the limit of open files: fewer connections are possible");
@@ -265,4 +267,23 @@ fn api_server_use(config: &Config) -> ApiServerUse {
     } else {
         ApiServerUse::Nothing
     }
+}
+
+/// The command and the hooks, with the variables that tell them their election.
+fn new_work(config: &Config, locked_files: Vec<OwnedFd>) -> Result<Work, WorkError> {
+    let election = &config.election;
+    let lock = election.lock();
+    let name_of_lock = lock.variable().map(|variable| (variable, lock.name().to_owned()));
+    let mut variables = vec![
+        ("BELLWETHER_EPOCH", election.epoch.0.to_string()),
+        ("BELLWETHER_ELECTION", lock.election.name.clone()),
+        ("BELLWETHER_NAMESPACE", lock.election.namespace.clone()),
+        ("BELLWETHER_IDENTITY", election.identity.as_str().to_owned()),
+    ];
+    variables.extend(lock.variable().map(|_| (LOCK_OWNER_VARIABLE, format!("{} {}", lock.election, lock.name()))));
+    variables.extend(name_of_lock);
+    // `lock` and `once` below must not inherit the long lease.
+    let session_ttl = format!("{}s", election.timings.of_sessions().lease_ttl().as_secs());
+    variables.extend(election.timings.promise().map(|_| ("BELLWETHER_SESSION_TTL", session_ttl)));
+    Work::new(config.work.as_ref(), child_environment().with(variables), election.timings.stop_time(), locked_files)
 }

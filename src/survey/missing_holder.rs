@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_kubernetes_pod::{LabelConfig, is_pod_missing};
+use bellwether_process::clock;
 use tokio::time::sleep;
 
 use super::reader::StoreReader;
 use super::wait::{LONG_WAIT_MIN, LockWait};
-use crate::clock;
 use crate::driver::ElectionConfig;
-use crate::pod::{LabelConfig, is_pod_missing};
 
 /// In this time a restarted sidecar has resumed its term, and most rollouts have moved the lock.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);

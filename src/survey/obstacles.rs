@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_election::{Ability, NotLeading, StoreContact, View, WorkStatus};
+use bellwether_kubernetes_pod::NOTE_BYTES_MAX;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::reader::StoreReader;
 use crate::driver::ElectionConfig;
-use crate::election::{Ability, NotLeading, StoreContact, View, WorkStatus};
-use crate::pod::NOTE_BYTES_MAX;
 
 /// A restart or a failover of a store takes less, and so does a new Role until it is in force.
 const STORE_DELAY: Duration = Duration::from_secs(20);

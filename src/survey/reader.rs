@@ -5,15 +5,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_election::RecordWait;
+use bellwether_process::clock;
+use bellwether_process::input::HumanDuration;
+use bellwether_store::{LockHolder, LockState, Store, StoreError, Survey, Surveyor};
+use bellwether_types::timings::Timings;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::timeout;
 
 use super::wait::LockWait;
-use crate::clock;
-use crate::election::RecordWait;
-use crate::input::HumanDuration;
-use crate::stores::contract::{LockHolder, LockState, Store, StoreError, Survey, Surveyor};
-use crate::timings::Timings;
 
 /// For each server. A login to PostgreSQL and the read take about nine round trips.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(4);

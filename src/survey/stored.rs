@@ -1,11 +1,12 @@
 //! What one read of the store says about the leader, and about a replica that wants to lead.
 
+use bellwether_election::{LeaderEvidence, LockKind, NotLeading};
+use bellwether_process::input::shell_word;
+use bellwether_store::{LockHolder, LockState, RenewalSign};
+use bellwether_types::time::WallTime;
+use bellwether_types::timings::Timings;
+
 use super::wait::LockWait;
-use crate::election::{LeaderEvidence, LockKind, NotLeading};
-use crate::input::shell_word;
-use crate::stores::contract::{LockHolder, LockState, RenewalSign};
-use crate::time::WallTime;
-use crate::timings::Timings;
 
 /// The leader, as the lock shows it.
 #[derive(Debug)]

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_election::{NotLeading, Notice, RecordWait, StoreContact, View};
+use bellwether_types::ids::Identity;
+use bellwether_types::time::Instant;
+use bellwether_types::timings::default_keepalive_interval;
 use tokio::sync::Notify;
 
 use super::reader::StoreReader;
 use super::wait::LONG_WAIT_MIN;
-use crate::election::{NotLeading, Notice, RecordWait, StoreContact, View};
-use crate::ids::Identity;
-use crate::time::Instant;
-use crate::timings::default_keepalive_interval;
 
 /// A new standby checks after this time. By then most rollouts have moved the lock, and a resumed term has continued.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(10);

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
+use bellwether_election::{LeaderEvidence, watch_time};
+use bellwether_process::input::{HumanDuration, shell_word};
+use bellwether_process::timestamps::{millis, seconds};
+use bellwether_store::{LockHolder, LockState, RenewalSign};
+use bellwether_types::time::WallTime;
 use serde::{Deserialize, Serialize};
-
-use crate::election::{LeaderEvidence, watch_time};
-use crate::input::{HumanDuration, shell_word};
-use crate::stores::contract::{LockHolder, LockState, RenewalSign};
-use crate::time::WallTime;
-use crate::timestamps::{millis, seconds};
 
 /// A shorter wait is over before a person could end it.
 pub(super) const LONG_WAIT_MIN: Duration = Duration::from_secs(30);

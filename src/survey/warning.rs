@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_kubernetes_pod::OwnPod;
+use bellwether_process::input::printable;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
 use super::reader::{StoreReader, StoreReading};
 use super::wait::{LONG_WAIT_MIN, LockWait};
-use crate::input::printable;
-use crate::pod::OwnPod;
 
 /// After an outage of the store, a live leader gets this time to renew before it is reported.
 const CONFIRMATION_DELAY: Duration = Duration::from_secs(5);

@@ -50,17 +50,17 @@ pub fn init(config: LogConfig) {
 /// The sources of warnings that would be the same in every run: an old etcd or a missing permission in it, and the
 /// encryption and the table in PostgreSQL.
 const LASTING_TARGETS: [&str; 4] = [
-    "bellwether_stores::etcd::version",
-    "bellwether_stores::etcd::claims::layouts",
-    "bellwether_stores::postgres::tls",
-    "bellwether_stores::postgres::lasting",
+    "bellwether_store_etcd::version",
+    "bellwether_store_etcd::claims::layouts",
+    "bellwether_store_postgres::tls",
+    "bellwether_store_postgres::lasting",
 ];
 
 /// cron sends a mail for every line of output. So a job logs only errors and the warnings of PostgreSQL's adapter, and
 /// lasting conditions only on a terminal.
 pub fn init_for_job() {
     let lasting = if io::stderr().is_terminal() { LevelFilter::WARN } else { LevelFilter::ERROR };
-    let filter = filter(LogLevel::Error).with_target("bellwether_stores::postgres", LevelFilter::WARN);
+    let filter = filter(LogLevel::Error).with_target("bellwether_store_postgres", LevelFilter::WARN);
     init_with(LogFormat::Text, filter.with_targets(LASTING_TARGETS.map(|target| (target, lasting))));
 }
 

@@ -7,11 +7,10 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{mem, thread};
 
+use bellwether_process::signals::block_sigcont;
 use nix::errno::Errno;
 use nix::libc::PIPE_BUF;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-
-use crate::signals::block_sigcont;
 
 /// About a thousand lines of the log. Later lines are counted, and dropped.
 const BACKLOG_BYTES_MAX: usize = 256 << 10;

@@ -113,5 +113,5 @@ fn a_script_with_windows_line_endings_is_refused_with_the_reason() {
 fn only_newlines_are_removed_from_the_end_of_the_password() {
     let folder = TempDir::new().expect("a temporary folder can be created");
     let file = write(&folder, "password", " \"secret\" \n\n");
-    assert_eq!(bellwether::stores::etcd::read_password(file.as_ref()), Ok(" \"secret\" ".to_owned()));
+    assert_eq!(bellwether_store_etcd::read_password(file.as_ref()), Ok(" \"secret\" ".to_owned()));
 }

@@ -78,7 +78,7 @@ fn the_program_refuses_the_same_timings_as_the_chart() -> Result<()> {
 /// So a new rule of the core cannot be forgotten in the chart.
 #[test]
 fn the_table_has_a_case_for_each_timing_fault() -> Result<()> {
-    let variants: BTreeSet<_> = include_str!("../../core/src/timings/fault.rs")
+    let variants: BTreeSet<_> = include_str!("../../crates/types/src/timings/fault.rs")
         .lines()
         .filter_map(|line| line.strip_prefix("    ")?.split(['(', ' ', ',']).next())
         .filter(|word| word.starts_with(char::is_uppercase))

@@ -1,8 +1,8 @@
 //! Users and their permissions.
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bellwether::election::etcd::{Alarms, Body, Call, CallErrorKind};
-use bellwether::stores::etcd::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig};
+use bellwether_election::etcd::{Alarms, Body, Call, CallErrorKind};
+use bellwether_store_etcd::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};
 

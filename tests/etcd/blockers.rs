@@ -1,9 +1,9 @@
 //! Which keys count as those of the other layout, and what a user with few permissions sees.
 
 use anyhow::{Result, bail};
-use bellwether::election::etcd::{Blockers, Body, Call, Layout, MovedKeys};
-use bellwether::ids::{Epoch, LeaseId};
-use bellwether::stores::etcd::{AuthConfig, EtcdConfig, PasswordSource};
+use bellwether_election::etcd::{Blockers, Body, Call, Layout, MovedKeys};
+use bellwether_store_etcd::{AuthConfig, EtcdConfig, PasswordSource};
+use bellwether_types::ids::{Epoch, LeaseId};
 use etcd_client::{LeaseGrantOptions, Permission};
 
 use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, TTL, lock_key, plain, read_election, server};

@@ -1,10 +1,10 @@
-//! What calls write and read. `tests/conformance` checks their conditions and that they are safe to repeat.
+//! What calls write and read. `tests/harness/conformance` checks their conditions and that they are safe to repeat.
 
 use anyhow::{Result, bail, ensure};
-use bellwether::election::etcd::{
+use bellwether_election::etcd::{
     Alarms, Body, CANDIDATES_LISTED_MAX, Call, CallErrorKind, CandidateKey, FRONT_SIZE, Place,
 };
-use bellwether::ids::{Identity, LeaseId, Revision};
+use bellwether_types::ids::{Identity, LeaseId, Revision};
 use support::etcd::{EtcdOptions, EtcdServer};
 
 use crate::harness::{Adapter, LEASE, LOCK, ME, TTL, record, server};

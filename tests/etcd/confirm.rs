@@ -1,7 +1,7 @@
 //! A confirm goes through raft, unless no member can serve a stale read. `tests/faults/stale_reads` shows why.
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::election::etcd::{Call, CallErrorKind};
+use bellwether_election::etcd::{Call, CallErrorKind};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use nix::sys::signal::Signal;
 use support::etcd::{EtcdCluster, EtcdOptions};

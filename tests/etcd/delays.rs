@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bellwether::election::etcd::Call;
+use bellwether_election::etcd::Call;
 use support::etcd::{EtcdCluster, EtcdOptions};
 use support::{Direction, Flow, Proxy, Sidecar};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use bellwether::election::etcd::{Call, CallErrorKind, EtcdEvent, WatchTarget};
+use bellwether_election::etcd::{Call, CallErrorKind, EtcdEvent, WatchTarget};
 use support::etcd::{EtcdCluster, EtcdOptions};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

@@ -4,17 +4,17 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bellwether::election::etcd::{
+use bellwether_election::etcd::{
     Body, Call, CallError, CandidateRecord, ClaimGuard, EtcdEvent, Header, HeldKey, LockKey, Request, Response,
     WatchTarget,
 };
-use bellwether::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, PodRevision, Revision, StreamId, WatchId};
-use bellwether::named::Named as _;
-use bellwether::stores::contract::{ElectionName, ElectionSnapshot, LockState, Store as _, SurveyScope};
-use bellwether::stores::etcd::{ConfiguredEtcd, Etcd, EtcdConfig};
-use bellwether::stores::lock_key::LockKeyName;
-use bellwether::time::WallTime;
-use bellwether::timings::{Timings, TimingsRequest};
+use bellwether_store::lock_key::LockKeyName;
+use bellwether_store::{ElectionName, ElectionSnapshot, LockState, Store as _, SurveyScope};
+use bellwether_store_etcd::{ConfiguredEtcd, Etcd, EtcdConfig};
+use bellwether_types::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, PodRevision, Revision, StreamId, WatchId};
+use bellwether_types::named::Named as _;
+use bellwether_types::time::WallTime;
+use bellwether_types::timings::{Timings, TimingsRequest};
 use support::PATIENCE;
 use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -73,7 +73,7 @@ impl Adapter {
 
     pub fn new(config: &EtcdConfig, identity: &str) -> Result<Self> {
         // Like `main`. If it is already installed, the error does not matter.
-        let _installed_already = bellwether::stores::crypto::provider().install_default();
+        let _installed_already = bellwether_net::crypto::provider().install_default();
         let timings = Timings::new(TimingsRequest::default()).map_err(|faults| anyhow::anyhow!("{faults:?}"))?;
         let etcd = Etcd::new(config, &lock_key(), &Identity::new(identity), &timings)?;
         Ok(Self { etcd, connections: 0, next_id: 0, earlier: VecDeque::new() })

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bellwether::election::etcd::{CallErrorKind, WatchTarget};
-use bellwether::ids::{LeaseId, StreamId};
+use bellwether_election::etcd::{CallErrorKind, WatchTarget};
+use bellwether_types::ids::{LeaseId, StreamId};
 use support::Wait;
 use tokio::time::Instant;
 

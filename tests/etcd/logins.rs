@@ -4,8 +4,8 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use bellwether::election::etcd::{Call, CallErrorKind, EtcdEvent, WatchTarget};
-use bellwether::stores::etcd::{AuthConfig, EtcdConfig, PasswordSource};
+use bellwether_election::etcd::{Call, CallErrorKind, EtcdEvent, WatchTarget};
+use bellwether_store_etcd::{AuthConfig, EtcdConfig, PasswordSource};
 use support::etcd::{EtcdOptions, EtcdServer, Tokens};
 use support::{Direction, Flow, Proxy};
 
@@ -187,12 +187,12 @@ with_both_tokens!(
 );
 
 mod slow {
-    use bellwether::election::RecordSpec;
-    use bellwether::ids::Server;
-    use bellwether::stores::contract::{ConditionalWrite, ElectionName, Records, Store as _, WritePurpose};
-    use bellwether::stores::etcd::ConfiguredEtcd;
-    use bellwether_core::once::JobName;
-    use bellwether_core::records::Unchanged;
+    use bellwether_election::RecordSpec;
+    use bellwether_jobs::JobName;
+    use bellwether_store::{ConditionalWrite, ElectionName, Records, Store as _, WritePurpose};
+    use bellwether_store_etcd::ConfiguredEtcd;
+    use bellwether_types::ids::Server;
+    use bellwether_types::records::Unchanged;
     use support::Moment;
 
     use super::*;

@@ -1,8 +1,8 @@
 //! Resuming the lease of an earlier process, and noticing that another process has resumed it.
 
 use anyhow::{Result, bail, ensure};
-use bellwether::election::etcd::{Body, Call, CandidateRecord, LockKey};
-use bellwether::ids::Nonce;
+use bellwether_election::etcd::{Body, Call, CandidateRecord, LockKey};
+use bellwether_types::ids::Nonce;
 use support::etcd::EtcdServer;
 
 use crate::harness::{Adapter, LEASE, LOCK, ME, TTL, record, server};

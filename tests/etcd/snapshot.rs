@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::election::etcd::Layout;
-use bellwether::ids::Identity;
+use bellwether_election::etcd::Layout;
+use bellwether_types::ids::Identity;
 
 use crate::harness::{Adapter, LEASE, LOCK, ME, TTL, lock_key, plain, read_election, record, server};
 

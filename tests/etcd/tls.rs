@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::election::etcd::{Call, CallError, CallErrorKind, EtcdEvent};
-use bellwether::stores::contract::LockAdapter as _;
-use bellwether::stores::etcd::{ClientCertificate, EtcdConfig, TlsConfig};
+use bellwether_election::etcd::{Call, CallError, CallErrorKind, EtcdEvent};
+use bellwether_store::LockAdapter as _;
+use bellwether_store_etcd::{ClientCertificate, EtcdConfig, TlsConfig};
 use support::certificates::Authority;
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use bellwether::election::etcd::{Body, Call, CallErrorKind, EtcdEvent, WatchTarget, WatchedChange};
-use bellwether::ids::{Identity, Revision, WatchId};
+use bellwether_election::etcd::{Body, Call, CallErrorKind, EtcdEvent, WatchTarget, WatchedChange};
+use bellwether_types::ids::{Identity, Revision, WatchId};
 use support::Wait;
 
 use crate::harness::{Adapter, LEASE, LOCK, TTL, metric, record, server};

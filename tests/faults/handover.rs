@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::election::etcd::FRONT_SIZE;
+use bellwether_election::etcd::FRONT_SIZE;
 use nix::sys::signal::Signal;
 use support::Moment;
 use support::etcd::security::LOCK_KEY;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bellwether::api::{Limits, LocalApi, REQUEST_HEAD_BYTES_MAX};
-use bellwether::clock;
-use bellwether::time::Instant;
+use bellwether_process::clock;
+use bellwether_types::time::Instant;
 use support::PATIENCE;
 
 use crate::client::{Client, get, request};

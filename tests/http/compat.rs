@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bellwether::api::Compat;
-use bellwether::election::View;
+use bellwether_election::View;
 
 use crate::client::Events;
 use crate::sidecar::{ME, OTHER, Options, Sidecar, jeopardy, leading, standby};

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bellwether::api::{Limits, LocalApi};
-use bellwether::election::{StoreContact, View};
+use bellwether_election::{StoreContact, View};
+use bellwether_process::clock;
 
 use crate::client::{Client, Event, Events, get, sent_so_far};
 use crate::sidecar::{LEAD, Sidecar, advance, jeopardy, leading, pause_after_readings, standby};
-
-use bellwether::clock;
-#[cfg(feature = "sabotage")]
-use bellwether::protections::Sabotage;
 use bellwether::telemetry::metrics::PushKind;
+#[cfg(feature = "sabotage")]
+use bellwether_types::protections::Sabotage;
 use support::eventually;
 
 #[tokio::test]

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::{KnownLeader, PublicState, StoreContact, View};
-use bellwether::ids::Identity;
+use bellwether_election::{KnownLeader, PublicState, StoreContact, View};
+use bellwether_types::ids::Identity;
 
 use crate::sidecar::{LEAD, ME, OTHER, Sidecar, advance, jeopardy, leading, standby, starting, term};
 
@@ -83,8 +83,8 @@ async fn a_lead_ends_when_the_boot_clock_stood_still() -> Result<()> {
     // This renewal was sent at the same boot time, but when the wall clock was 4 s behind its present time.
     let lead = view.lead.as_mut().expect("the view of a leader has a lead");
     let mut sent = crate::sidecar::clock();
-    sent.wall = bellwether::time::WallTime::from_unix_nanos(sent.wall.unix_nanos() - 4_000_000_000);
-    lead.until = bellwether::time::Until::from_renewal(sent, LEAD, Duration::from_secs(3));
+    sent.wall = bellwether_types::time::WallTime::from_unix_nanos(sent.wall.unix_nanos() - 4_000_000_000);
+    lead.until = bellwether_types::time::Until::from_renewal(sent, LEAD, Duration::from_secs(3));
     sidecar.publish(view);
     assert_eq!(client.get("/leader").await?.status, 503);
     Ok(())

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bellwether::api::{Limits, LocalApi};
-use bellwether::clock;
 use bellwether::telemetry::metrics::PushKind;
+use bellwether_process::clock;
 use support::eventually;
 
 use crate::client::{Client, get};

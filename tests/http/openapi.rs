@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bellwether::api::PUSH_SLOTS_MAX;
-use bellwether::election::{Event, HandoverAnswer, HandoverRefusal, View};
-use bellwether::named::Named as _;
 use bellwether::telemetry::metrics::RequestPath;
+use bellwether_election::{Event, HandoverAnswer, HandoverRefusal, View};
+use bellwether_types::named::Named as _;
 use serde_json::{Value, json};
 use support::eventually;
 

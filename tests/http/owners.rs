@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::{OwnerDrain, View};
+use bellwether_election::{OwnerDrain, View};
 use futures_util::FutureExt as _;
 use serde_json::json;
 

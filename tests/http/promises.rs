@@ -11,7 +11,7 @@ use crate::client::{Client, get, request, sent_so_far};
 use crate::sidecar::{LEAD, OTHER, Options, Sidecar, advance, leading, pause_after_readings, standby};
 
 #[cfg(feature = "sabotage")]
-use bellwether::protections::Sabotage;
+use bellwether_types::protections::Sabotage;
 
 /// Every kind of request whose answer can say that this replica leads.
 pub const REQUESTS: [(Option<Compat>, &str); 11] = [

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::Event;
+use bellwether_election::Event;
 
 use crate::client::Client;
 use crate::sidecar::{LEAD, Options, Sidecar, advance, leading, standby};

@@ -8,21 +8,22 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, Result};
 use bellwether::api::{Compat, HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, StoreClients, Telemetry};
-use bellwether::election::etcd::{CallErrorKind, CandidateRecord, Operation};
-use bellwether::election::{
+use bellwether::jobs::Jobs;
+use bellwether::locks::{self, LockClient, LockDriver};
+use bellwether::stores::parse_store;
+use bellwether::survey::StoreReader;
+use bellwether::telemetry::metrics::{ApiServerUse, Metrics, PushKind};
+use bellwether_election::etcd::{CallErrorKind, CandidateRecord, Operation};
+use bellwether_election::{
     CandidateView, EndpointHealth, EndpointView, Event, KnownLeader, Lead, NotLeading, Participation, PublicState,
     Readiness, RecentTerm, StoreContact, View,
 };
-use bellwether::ids::{Epoch, Identity, PodRevision, Priority, Revision, Term};
-use bellwether::jobs::Jobs;
-use bellwether::locks::{self, LockClient, LockDriver, LockSettings};
-use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
-use bellwether::stores::etcd::{ConfiguredEtcd, EtcdConfig};
-use bellwether::stores::settings::parse_store;
-use bellwether::survey::StoreReader;
-use bellwether::telemetry::metrics::{ApiServerUse, Metrics, PushKind};
-use bellwether::time::{ClockReading, Instant, Until, WallTime};
-use bellwether::timings::{Timings, TimingsRequest};
+use bellwether_locks::LockSettings;
+use bellwether_store::{ClaimsUser, ElectionName, Store as _};
+use bellwether_store_etcd::{ConfiguredEtcd, EtcdConfig};
+use bellwether_types::ids::{Epoch, Identity, PodRevision, Priority, Revision, Term};
+use bellwether_types::time::{ClockReading, Instant, Until, WallTime};
+use bellwether_types::timings::{Timings, TimingsRequest};
 use futures_util::FutureExt;
 use support::eventually;
 use support::sidecar::LockStore;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::etcd::{CallErrorKind, Operation};
-use bellwether::election::{ClaimResult, Notice, PublicState, Reason, RenewalFailure};
-use bellwether::ids::EndpointId;
+use bellwether_election::etcd::{CallErrorKind, Operation};
+use bellwether_election::{ClaimResult, Notice, PublicState, Reason, RenewalFailure};
+use bellwether_types::ids::EndpointId;
 
 use crate::client::Client;
 use crate::sidecar::{LEAD, Sidecar, advance, jeopardy, leading, standby};

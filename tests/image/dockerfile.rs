@@ -1,7 +1,7 @@
 //! What the Dockerfile says about the image, as far as a container runtime uses it.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
@@ -132,14 +132,25 @@ mod slow {
         let dockerfile = Dockerfile::read()?;
         let instructions = dockerfile.0.iter().filter(|(word, rest)| word == "COPY" && !rest.starts_with("--from"));
         let sources: Vec<&str> = instructions.flat_map(|(_, rest)| rest.split(' ').rev().skip(1)).collect();
+        let mut folders = Vec::new();
         for member in members {
-            let wanted = format!("{member}/Cargo.toml");
+            let Some(parent) = member.strip_suffix("/*") else {
+                folders.push(member.to_owned());
+                continue;
+            };
+            for entry in fs::read_dir(repository().join(parent))? {
+                folders.push(format!("{parent}/{}", entry?.file_name().display()));
+            }
+        }
+        for folder in folders {
+            let wanted = format!("{folder}/Cargo.toml");
             ensure!(sources.contains(&&*wanted), "the Dockerfile does not copy {wanted}");
         }
         let ignored = fs::read_to_string(repository().join(".dockerignore"))?;
         let passes: Vec<&str> = ignored.lines().filter_map(|line| line.strip_prefix('!')).collect();
         for source in sources {
-            ensure!(passes.contains(&source), ".dockerignore keeps {source} from the builder");
+            let is_passed = passes.iter().any(|pass| Path::new(source).starts_with(pass));
+            ensure!(is_passed, ".dockerignore keeps {source} from the builder");
         }
         Ok(())
     }

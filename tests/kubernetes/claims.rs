@@ -1,15 +1,15 @@
 //! The Leases of named locks and of shards, with the rights and the policy of the chart, and next to other tools.
 
 use anyhow::{Result, anyhow, bail, ensure};
-use bellwether::ids::{Epoch, Identity, Server};
-use bellwether::stores::contract::ClaimsUser;
-use bellwether::stores::settings::parse_store;
-use bellwether::time::WallTime;
-use bellwether_core::locks::PeerOperation::{ListSessions, RenewSession};
-use bellwether_core::locks::{
+use bellwether::stores::parse_store;
+use bellwether_locks::PeerOperation::{ListSessions, RenewSession};
+use bellwether_locks::{
     Answer, Call, Claimant, Failure, LockName, Operation, Purpose, SessionId, SessionRecord, Slot, Subject,
 };
-use bellwether_core::model::StoreKind;
+use bellwether_store::ClaimsUser;
+use bellwether_types::ids::{Epoch, Identity, Server};
+use bellwether_types::time::WallTime;
+use models::StoreKind;
 use serde_json::{Value, json};
 use support::kubernetes::{ApiServer, Content, PodOptions};
 use support::{PATIENCE, Proxy, wait_for_value};

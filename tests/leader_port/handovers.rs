@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bellwether::signals::ONE_STOP_WITHIN;
+use bellwether_process::signals::ONE_STOP_WITHIN;
 use nix::sys::signal::Signal;
 use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};

@@ -80,7 +80,7 @@ fn the_policies_name_no_account_no_election_no_lease_and_no_namespace() -> Resul
     Ok(())
 }
 
-/// A sidecar logs advice about every earlier 3.5: see stores/src/etcd/version.rs.
+/// A sidecar logs advice about every earlier 3.5: see crates/store-etcd/src/version.rs.
 #[test]
 fn the_trial_etcd_has_a_recommended_version() -> Result<()> {
     let objects = Objects::read("trial.yaml")?;

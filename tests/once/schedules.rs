@@ -1,7 +1,7 @@
 //! Which scheduled time a start belongs to: the syntax of crontabs, and changes of the clock.
 
 use bellwether::jobs::schedule::{Schedule, Zone};
-use bellwether::time::WallTime;
+use bellwether_types::time::WallTime;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;

@@ -1,4 +1,4 @@
-//! One suite for all stores: the contract of `stores/src/contract`, `bellwether status`, and `bellwether lock`.
+//! One suite for all stores: the contract of `crates/store`, `bellwether status`, and `bellwether lock`.
 //!
 //! A server takes seconds to start, so each store has one test that checks all claims.
 
@@ -6,6 +6,7 @@ mod claims;
 mod emptied_holder;
 mod epochs;
 mod force_release;
+mod foreign_records;
 mod job_pods;
 mod late_responses;
 mod migration;
@@ -17,7 +18,6 @@ mod records;
 mod set_up;
 mod silence;
 mod status;
-mod strangers;
 mod term_ends;
 mod waiting;
 mod watch;
@@ -56,7 +56,7 @@ async fn keeps_the_contract(lock: Lock) -> Result<()> {
         check.await??;
     }
     migration::check(&store)?;
-    strangers::check(&store, lock).await?;
+    foreign_records::check(&store, lock).await?;
     set_up::check(&store, lock)
 }
 

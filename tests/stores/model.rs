@@ -1,18 +1,18 @@
-//! The model of `tests/search` passes the same checks as the real stores.
+//! The model of `tests/harness/search` passes the same checks as the real stores.
 
 use std::future::ready;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
-use bellwether::election::{LockKind, RecordKind};
-use bellwether::stores::contract::{Claims, ClaimsUser, Releases};
-use bellwether::stores::settings::parse_store;
-use bellwether::time::Instant;
-use bellwether_core::locks::{Answer, Call, Capabilities, Failure, WatchReport};
-use bellwether_core::model::{ClaimStore, StoreKind};
+use bellwether::stores::parse_store;
+use bellwether_election::{LockKind, RecordKind};
+use bellwether_locks::{Answer, Call, Capabilities, Failure, WatchReport};
+use bellwether_store::{Claims, ClaimsUser, Releases};
+use bellwether_types::time::Instant;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
+use models::{ClaimStore, StoreKind};
 use support::sidecar::{Lock, LockStore};
 use tokio::sync::broadcast;
 

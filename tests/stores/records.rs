@@ -1,12 +1,12 @@
 //! Records by name.
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use bellwether::election::RecordSpec;
-use bellwether::once::JobName;
-use bellwether::records::{Unchanged, Version};
-use bellwether::stores::contract::{ConditionalWrite, Records, StoreCall, StoreError, WritePurpose};
-use bellwether::stores::settings::parse_store;
-use bellwether::time::WallTime;
+use bellwether::stores::parse_store;
+use bellwether_election::RecordSpec;
+use bellwether_jobs::JobName;
+use bellwether_store::{ConditionalWrite, Records, StoreCall, StoreError, WritePurpose};
+use bellwether_types::records::{Unchanged, Version};
+use bellwether_types::time::WallTime;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use support::PATIENCE;

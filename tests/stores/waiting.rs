@@ -5,11 +5,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use bellwether::ids::Server;
-use bellwether::stores::contract::ClaimsUser;
-use bellwether::stores::settings::parse_store;
-use bellwether_core::locks::FailoverOperation::ReadServer;
-use bellwether_core::locks::{Answer, Call, Operation, Space, Subject};
+use bellwether::stores::parse_store;
+use bellwether_locks::FailoverOperation::ReadServer;
+use bellwether_locks::{Answer, Call, Operation, Space, Subject};
+use bellwether_store::ClaimsUser;
+use bellwether_types::ids::Server;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use support::etcd::EtcdOptions;

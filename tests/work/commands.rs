@@ -4,7 +4,7 @@
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::signals::ONE_STOP_WITHIN;
+use bellwether_process::signals::ONE_STOP_WITHIN;
 use nix::sys::signal::Signal::{self, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGSTOP, SIGTERM, SIGUSR1};
 use nix::unistd::{Pid, geteuid};
 use support::process::{Process, write_program};

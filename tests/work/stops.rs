@@ -1,7 +1,7 @@
 //! Graceful stops, signals, ends of the command, and exit codes.
 
 use anyhow::{Result, ensure};
-use bellwether::signals::ONE_STOP_WITHIN;
+use bellwether_process::signals::ONE_STOP_WITHIN;
 use nix::libc::SIGRTMIN;
 use nix::sys::signal::Signal;
 use support::{Moment, Sidecar, figure, wait_for, wait_for_some, wait_until};

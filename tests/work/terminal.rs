@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command};
 
 use anyhow::{Result, ensure};
-use bellwether::signals::ONE_STOP_WITHIN;
+use bellwether_process::signals::ONE_STOP_WITHIN;
 use nix::errno::Errno;
 use nix::libc;
 use nix::pty::openpty;

@@ -55,7 +55,7 @@ use crate::results::{RemeasuredPart, Results};
 
 fn main() -> Result<()> {
     let args = Args::parse();
-    #[expect(deprecated, reason = "the same provider as in stores/src/crypto.rs")]
+    #[expect(deprecated, reason = "the same provider as in crates/net/src/crypto.rs")]
     rustls::crypto::ring::default_provider().install_default().expect("nothing has installed another yet");
     if let Some(Command::Load(load)) = &args.command {
         println!("{}", serde_json::to_string(&load::run(load)?)?);

@@ -144,7 +144,7 @@ spec:
 {{- end }}
 
 {{/*
-The limits of core/src/timings/ and src/settings/timings.rs. Only a margin or a validity that the user has given counts. Takes a list of
+The limits of crates/types/src/timings/ and src/settings/timings.rs. Only a margin or a validity that the user has given counts. Takes a list of
 the timings in milliseconds, the values' `timings`, and the result of `extraSettings`.
 */}}
 {{- define "bellwether.failoverTimeFaults" -}}

@@ -21,7 +21,7 @@
 {{- if or $seconds (not $rest) }}{{ $seconds }}s{{ end }}{{ if $rest }}{{ $rest }}ms{{ end -}}
 {{- end }}
 
-{{/* All timings in milliseconds, defaults filled in as the sidecar does (core/src/timings/). Takes the values' `timings`. */}}
+{{/* All timings in milliseconds, defaults filled in as the sidecar does (crates/types/src/timings/). Takes the values' `timings`. */}}
 {{- define "bellwether.timings" -}}
 {{- $ttl := include "bellwether.milliseconds" (dict "text" .leaseTtl "default" 15000) | int64 -}}
 {{- $failoverTime := include "bellwether.failoverTime" . -}}

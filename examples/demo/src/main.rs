@@ -32,7 +32,7 @@ use crate::screen::Screen;
 use crate::statistics::Statistics;
 use crate::text::{WIDTH, introduction, wrap};
 use anyhow::{Result, ensure};
-use bellwether::input::parse_duration;
+use bellwether_process::input::parse_duration;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Parser, Subcommand, ValueEnum};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};

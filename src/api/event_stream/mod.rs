@@ -32,6 +32,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use bellwether_types::protections::Sabotage;
 use nix::sys::socket::{setsockopt, sockopt};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -39,7 +40,6 @@ use tokio::time::timeout;
 
 use super::event_source::{Events, Outgoing};
 use super::watched::WatchedStream;
-use crate::protections::Sabotage;
 
 /// JSON logs show this name and users filter by it, so it does not follow the path of the module.
 const LOG_TARGET: &str = "bellwether::api::events";

@@ -4,9 +4,17 @@ use std::io::Read as _;
 use std::os::unix::net::UnixStream as StdUnixStream;
 use std::time::Duration;
 
-use bellwether_core::model::StoreKind;
+use bellwether_election::{Lead, Participation, PublicState, View};
+use bellwether_locks::LockSettings;
+use bellwether_process::clock;
+use bellwether_store::{ClaimsUser, ElectionName, Store as _};
+use bellwether_store_etcd::{ConfiguredEtcd, EtcdConfig};
+use bellwether_types::ids::{Epoch, Identity, Revision, Term};
+use bellwether_types::time::Until;
+use bellwether_types::timings::{Timings, TimingsRequest};
 use futures_util::FutureExt as _;
 use futures_util::task::noop_waker;
+use models::StoreKind;
 use tokio::net::UnixStream;
 use tokio::sync::{mpsc, watch};
 
@@ -20,18 +28,10 @@ use crate::api::ordinary_connections::OrdinaryConnections;
 use crate::api::shared::Shared;
 use crate::api::shared::StoreClients;
 use crate::api::validity::AskedValidity;
-use crate::clock;
-use crate::election::{Lead, Participation, PublicState, View};
-use crate::ids::{Epoch, Identity, Revision, Term};
 use crate::jobs::Jobs;
-use crate::locks::{self, LockSettings};
-use crate::stores::contract::{ClaimsUser, ElectionName, Store as _};
-use crate::stores::etcd::ConfiguredEtcd;
-use crate::stores::etcd::EtcdConfig;
+use crate::locks;
 use crate::survey::StoreReader;
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
-use crate::time::Until;
-use crate::timings::{Timings, TimingsRequest};
 
 /// A stream whose socket has part of an event that says "I lead", and no room for the rest.
 struct PartlySentEvent {

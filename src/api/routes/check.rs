@@ -7,6 +7,7 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode, Uri};
+use bellwether_types::ids::Term;
 
 use crate::api::connection::{PendingExtension, record_validity};
 use crate::api::owner_request::refuse_owner;
@@ -16,7 +17,6 @@ use crate::api::shared::Shared;
 use crate::api::snapshot::LeaderBody;
 use crate::api::term_headers::with_term_headers;
 use crate::api::validity::AskedValidity;
-use crate::ids::Term;
 
 const EXAMPLE: &str = "?term=48213, with the term from /leader";
 

@@ -14,6 +14,8 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use bellwether_process::input::{HumanDuration, parse_duration};
+use bellwether_types::owner::Owner;
 
 use super::owners::{grant, prolong};
 use crate::api::cached_response::OwnerFields;
@@ -26,8 +28,6 @@ use crate::api::sender::refuse_other_sites;
 use crate::api::shared::Shared;
 use crate::api::validity::AskedValidity;
 use crate::api::version::ResponseVersion;
-use crate::input::{HumanDuration, parse_duration};
-use crate::locks::Owner;
 use crate::telemetry::metrics::PushKind;
 
 /// The limit for `?wait=`. A client that wants to wait longer sends a new request, and so learns whether the sidecar is

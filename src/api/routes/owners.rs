@@ -4,6 +4,9 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
+use bellwether_election::workers::{WorkerLoss, Workers};
+use bellwether_types::owner::Owner;
+use bellwether_types::time::Instant;
 
 use crate::api::connection::PendingResponse;
 use crate::api::query::{Parameters, read_owner};
@@ -11,9 +14,6 @@ use crate::api::refusal::Refusal;
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
 use crate::api::snapshot::Leading;
-use crate::locks::Owner;
-use crate::time::Instant;
-use crate::workers::{WorkerLoss, Workers};
 
 /// Records the promise of an answer to this owner, unless another one acts. Returns whether the owner may act.
 pub(super) fn grant(shared: &Shared, pending: &PendingResponse, owner: &Owner, now: Instant, leading: Leading) -> bool {

@@ -7,6 +7,10 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Response, StatusCode, Uri, header};
+use bellwether_election::{Event, HandoverRefusal, NotLeading, SUCCESSOR_CHECK_TIMEOUT_MAX, View};
+use bellwether_process::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
+use bellwether_process::timestamps::millis;
+use bellwether_types::ids::{Identity, Term};
 use serde::Serialize;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;
@@ -17,11 +21,7 @@ use crate::api::query::{bad_request, query_pairs, truncated};
 use crate::api::refusal::{Refusal, json};
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
-use crate::election::{Event, HandoverRefusal, NotLeading, SUCCESSOR_CHECK_TIMEOUT_MAX, View};
-use crate::ids::{Identity, Term};
-use crate::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
 use crate::telemetry::metrics::PushKind;
-use crate::timestamps::millis;
 
 /// JSON logs show this name and users filter by it, so it does not follow the path of the module.
 const LOG_TARGET: &str = "bellwether::api::resign";

@@ -21,14 +21,15 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bellwether_election::Recovery;
+use bellwether_election::owners::ActingOwner;
+use bellwether_proxy::ReleaseHold;
+use bellwether_types::owner::Owner;
+use bellwether_types::time::Instant;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 
 use super::clock::Clock;
-use crate::election::Recovery;
-use crate::locks::Owner;
-use crate::owners::ActingOwner;
-use crate::time::Instant;
 
 /// How often a wait for a response's expiry reads the boot clock. Timers use the monotonic clock, which stops while the
 /// machine is suspended. The response continues to expire during that time, so a release need not wait for it again.
@@ -264,15 +265,8 @@ impl ResponseGuard {
     /// Delays a release of the lock until the returned hold is dropped, but by `limit` at most.
     pub(super) fn hold(&self, limit: Duration) -> ReleaseHold {
         self.responses.state().hold_limit = ReleaseHoldLimit::NotStarted(limit);
-        ReleaseHold { _counted: self.responses.holds.subscribe() }
+        ReleaseHold::new(&self.responses.holds)
     }
-}
-
-/// Delays a voluntary release of the lock until this value is dropped, but by `--answer-validity` at most. See
-/// [`Shared::hold_release`](super::Shared::hold_release).
-#[derive(Clone, Debug)]
-pub struct ReleaseHold {
-    _counted: watch::Receiver<()>,
 }
 
 impl Drop for ResponseGuard {

@@ -1,10 +1,10 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use bellwether_types::time::{ClockReading, WallTime};
 use futures_util::FutureExt;
 
 use super::*;
-use crate::time::{ClockReading, WallTime};
 
 thread_local! {
     static BOOT: Cell<u64> = const { Cell::new(0) };

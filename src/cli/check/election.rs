@@ -1,12 +1,13 @@
 //! Compares the settings with what the store has of the election.
 
-use crate::clock;
-use crate::election::{LockKind, Participation, WorkStatus};
-use crate::input::HumanDuration;
+use bellwether_election::{LockKind, Participation, WorkStatus};
+use bellwether_process::clock;
+use bellwether_process::input::HumanDuration;
+use bellwether_store::{CheckRequest, ClaimsUser, Findings, LockState, Store, SurveyScope, Topic};
+use bellwether_types::timings::Timings;
+
 use crate::locks::list_holders;
-use crate::stores::contract::{CheckRequest, ClaimsUser, Findings, LockState, Store, SurveyScope, Topic};
 use crate::survey::{LockWait, StoredLeader, blockage};
-use crate::timings::Timings;
 
 /// Returns the timings with which the sidecar would lead, if the store makes them differ from its own. `lock_flags` name
 /// the lock in advice.

@@ -8,6 +8,12 @@ mod timings;
 
 use std::time::Duration;
 
+use bellwether_election::Participation;
+use bellwether_kubernetes_client::ApiServerAccess;
+use bellwether_kubernetes_pod::check_label;
+use bellwether_process::input::{ConfigFault, Faults, Flags as _, variable};
+use bellwether_store::{CheckRequest, Findings, Store, Topic, Verdict};
+use bellwether_types::timings::Timings;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 
@@ -17,16 +23,10 @@ use super::exit::Exit;
 use super::output::print;
 use super::running_sidecar::RunningSidecar;
 use super::variables::misspelt;
-use crate::election::Participation;
 use crate::health::check_application;
-use crate::input::{ConfigFault, Faults, Flags as _, variable};
-use crate::pod::check_label;
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{CheckFlags, CommandFlags, RunFlags};
 use crate::sidecar::Config;
-use crate::stores::contract::{CheckRequest, Findings, Store, Topic, Verdict};
-use crate::stores::kubernetes::ApiServerAccess;
-use crate::timings::Timings;
 
 /// The usage line, with the command that makes it a check of `exec`.
 pub const USAGE: &str = "bellwether check [OPTIONS] [-- <COMMAND> [ARGUMENTS]…]";

@@ -1,11 +1,11 @@
 //! Prints the results, for people or as JSON.
 
+use bellwether_process::input::printable;
+use bellwether_store::{Finding, Findings, Verdict};
 use serde_json::json;
 
 use super::timings::Outlook;
-use crate::input::printable;
 use crate::settings::StatusFormat;
-use crate::stores::contract::{Finding, Findings, Verdict};
 
 /// There is no `outlook` if the settings are invalid.
 pub(super) fn render(format: StatusFormat, found: &Findings, outlook: Option<&Outlook>) -> String {

@@ -3,17 +3,17 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use bellwether_election::workers::{Worker, WorkerLoss};
+use bellwether_election::{LeaderEvidence, PodFault, WorkStatus};
+use bellwether_store::{Findings, Topic, Verdict};
 use hyper::Method;
 use serde::Deserialize;
 
 use crate::api::{DeputyBody, HttpListen};
 use crate::cli::ask::ask;
-use crate::election::{LeaderEvidence, PodFault, WorkStatus};
 use crate::health::HostPort;
 use crate::settings::ApiAddress;
 use crate::sidecar::Config;
-use crate::stores::contract::{Findings, Topic, Verdict};
-use crate::workers::{Worker, WorkerLoss};
 
 /// A sidecar responds from memory. Another program on its address may never respond.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use bellwether_store::{Findings, Topic, Verdict};
 use tokio::time::sleep;
 
 use super::sidecar::SidecarAtAddress;
@@ -10,7 +11,6 @@ use crate::api::{HttpError, HttpListen, try_address};
 use crate::cli::exec::find_program;
 use crate::sidecar::Config;
 use crate::sidecar::state_dir::{StateDirError, try_folder};
-use crate::stores::contract::{Findings, Topic, Verdict};
 
 /// A sidecar waits as long for an address that is in use.
 const RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -3,13 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
+use bellwether_election::LockKind;
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_process::timestamps::millis;
+use bellwether_store::StoreDescription;
+use bellwether_types::timings::Timings;
 use serde::Serialize;
-
-use crate::election::LockKind;
-use crate::input::{HumanDuration, printable};
-use crate::stores::contract::StoreDescription;
-use crate::timestamps::millis;
-use crate::timings::Timings;
 
 /// With a shorter lease, the lock has expired before an operator could release it.
 const LONG_LEASE_MIN: Duration = Duration::from_mins(1);

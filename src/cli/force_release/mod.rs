@@ -5,17 +5,18 @@ mod store;
 use std::io::{BufRead as _, IsTerminal as _, Read as _, stdin, stdout};
 use std::time::Duration;
 
+use bellwether_election::{BlockingLock, RenewalWatch, WatchVerdict, watch_time};
+use bellwether_process::clock;
+use bellwether_process::input::{ConfigFault, Faults, HumanDuration, printable, shell_word};
+use bellwether_store::{LockHolder, StoreDescription, StoreError};
+use bellwether_types::timings::{LEASE_TTL_DEFAULT, LEASE_TTL_MAX, default_keepalive_interval};
+
 use self::store::{LockAccess, Reading};
 use super::exit::Exit;
 use super::output::{fail, print};
 use super::running_sidecar::RunningSidecar;
-use crate::clock;
-use crate::election::{BlockingLock, RenewalWatch, WatchVerdict, watch_time};
 use crate::heartbeat::{PortState, probe};
-use crate::input::{ConfigFault, Faults, HumanDuration, printable, shell_word};
 use crate::settings::{ForceReleaseConfig, ForceReleaseFlags, RunFlags};
-use crate::stores::contract::{LockHolder, StoreDescription, StoreError};
-use crate::timings::{LEASE_TTL_DEFAULT, LEASE_TTL_MAX, default_keepalive_interval};
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\

@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use crate::election::etcd::{EtcdEffect, EtcdEvent, Request};
-use crate::election::{
+use bellwether_election::etcd::{EtcdEffect, EtcdEvent, Request};
+use bellwether_election::{
     BlockingLock, Effect, Event, ForcedWrite, LockKind, RecordAnswer, RecordCall, RecordEffect, RecordEvent,
     RecordRequest, RecordWrite,
 };
-use crate::ids::{EndpointId, Identity, LeaseId, Nonce, OpId};
-use crate::input::HumanDuration;
-use crate::stores::contract::{
-    ElectionState, LockAdapter, LockHolder, LockReport, LockState, Store, StoreError, Surveyor,
-};
-use crate::timings::{Timings, TimingsRequest};
+use bellwether_process::input::HumanDuration;
+use bellwether_store::{ElectionState, LockAdapter, LockHolder, LockReport, LockState, Store, StoreError, Surveyor};
+use bellwether_types::ids::{EndpointId, Identity, LeaseId, Nonce, OpId};
+use bellwether_types::timings::{Timings, TimingsRequest};
 
 /// One read of the leader lock.
 pub(super) struct Reading {
@@ -57,7 +55,7 @@ impl<'a> LockAccess<'a> {
     /// The adapter is opened only now, because it would create a missing table or folder.
     pub(super) async fn write(&self, write: ForcedWrite, over: &Reading, attempt: usize) -> Result<(), String> {
         let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
-        let nonce = Nonce(crate::clock::now().wall.unix_nanos().cast_unsigned());
+        let nonce = Nonce(bellwether_process::clock::now().wall.unix_nanos().cast_unsigned());
         let mut adapter =
             self.store.lock(&Identity::new("force-release"), nonce, &timings).map_err(|it| it.to_string())?;
         let (id, timeout) = (OpId(0), self.timeout);

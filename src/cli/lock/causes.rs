@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::input::HumanDuration;
-use crate::time::Instant;
+use bellwether_process::input::HumanDuration;
+use bellwether_types::time::Instant;
 
 #[derive(Default)]
 pub(super) struct Causes {

@@ -7,6 +7,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_locks::{
+    CommandReply, LockName, LockNotice, LockSettings, Process, REPLY_TIMEOUT, Reply, Request, RequestKind,
+};
+use bellwether_process::clock;
+use bellwether_process::input::printable;
+use bellwether_store::{Claims, ClaimsUser};
+use bellwether_types::ids::Epoch;
+use bellwether_types::owner::Owner;
 use hyper::{Method, StatusCode};
 
 use super::causes::Causes;
@@ -14,16 +22,9 @@ use crate::cli::ask::HttpAnswer;
 use crate::cli::output::print_error;
 use crate::cli::sidecar_client::{AskFault, check_sidecar, refusal, request};
 use crate::cli::standalone::name_of;
-use crate::clock;
-use crate::ids::Epoch;
-use crate::input::printable;
-use crate::locks::{
-    self, CommandReply, EpochGuard, GrantJson, HeldJson, IfBehind, LockClient, LockDriver, LockName, LockNotice,
-    LockSettings, Owner, Process, REPLY_TIMEOUT, Reply, Request, RequestKind, UnknownJson,
-};
+use crate::locks::{self, EpochGuard, GrantJson, HeldJson, IfBehind, LockClient, LockDriver, UnknownJson};
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, LockConfig, Target};
-use crate::stores::contract::{Claims, ClaimsUser};
 
 /// How much longer than the sidecar itself a request waits.
 const SIDECAR_SLACK: Duration = Duration::from_secs(1);

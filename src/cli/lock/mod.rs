@@ -5,7 +5,11 @@ mod lock_client;
 
 use std::io::{self, IsTerminal as _};
 
-use bellwether_core::command::{CommandEnd, StopTimes};
+use bellwether_locks::{CommandNotice, CommandReply, CommandResult, Grant, LockCommand, RequestKind};
+use bellwether_process::clock;
+use bellwether_process::input::{ConfigFault, printable};
+use bellwether_supervisor::{CommandAdapter, StandaloneCommand, supervise};
+use bellwether_types::command::{CommandEnd, StopTimes};
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 
@@ -15,12 +19,9 @@ use super::exit::Exit;
 use super::output::{fail, print_error};
 use super::run::sabotage;
 use super::standalone::{StartError, finish, prepare, random, timed_out};
-use crate::clock;
-use crate::input::{ConfigFault, printable};
-use crate::locks::{CommandNotice, CommandReply, CommandResult, Grant, LockCommand, RequestKind};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{LockConfig, NamedLockFlags};
-use crate::work::{CommandAdapter, StandaloneCommand, supervise};
+use crate::stores::child_environment;
 
 /// The usage line, with what every start needs.
 pub const USAGE: &str = "bellwether lock <NAME> [OPTIONS] -- <COMMAND> [ARGUMENTS]…";
@@ -101,7 +102,12 @@ impl CommandAdapter<LockCommand> for LockAdapter<'_> {
             ("BELLWETHER_EPOCH", grant.term.epoch.to_string()),
             ("BELLWETHER_INDEX", grant.index.to_string()),
         ];
-        StandaloneCommand::start(&self.config.command, &variables, self.asker.sign_of_life(), times)
+        StandaloneCommand::start(
+            &self.config.command,
+            &child_environment().with(variables),
+            self.asker.sign_of_life(),
+            times,
+        )
     }
 
     fn ended(&self, end: CommandEnd) -> CommandEnd {

@@ -3,18 +3,18 @@
 use std::cmp::Ordering;
 use std::time::Duration;
 
+use bellwether_jobs::{Ending, JobName, KeepAlive, RunGrant, StartDecision, StartReply, StartRequest};
+use bellwether_process::input::HumanDuration;
+use bellwether_process::timestamps::{millis, parse_time, timestamp};
+use bellwether_types::ids::Identity;
+use bellwether_types::timings::LEASE_TTL_DEFAULT;
 use hyper::{Method, StatusCode};
 
 use crate::cli::ask::{AskError, HttpAnswer, ask};
 use crate::cli::sidecar_client::{AskFault, SIDECAR_TIMEOUT, check_sidecar, explain, refusal, request};
-use crate::ids::Identity;
-use crate::input::HumanDuration;
 use crate::jobs::{ANSWER_TIMEOUT, ASK_AGAIN, AnswerJson, CLAIM_IS_SENT, JobError, Jobs};
-use crate::once::{Ending, JobName, KeepAlive, RunGrant, StartDecision, StartReply, StartRequest};
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, OnceConfig, Target};
-use crate::timestamps::{millis, parse_time, timestamp};
-use crate::timings::LEASE_TTL_DEFAULT;
 
 /// The time between two requests when the answer does not say how long to wait.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

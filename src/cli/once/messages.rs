@@ -4,15 +4,16 @@ use std::cell::Cell;
 use std::cmp::Ordering;
 use std::io::{self, IsTerminal as _};
 
+use bellwether_jobs::{JobName, OnceResult, RunnerWarning, StartReply, StartRequest};
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_process::timestamps::parse_time;
+use bellwether_types::time::WallTime;
+
 use crate::cli::exit::Exit;
 use crate::cli::output::print_error;
 use crate::cli::standalone::timed_out;
-use crate::input::{HumanDuration, printable};
 use crate::jobs::{AnswerJson, RunJson};
-use crate::once::{JobName, OnceResult, RunnerWarning, StartReply, StartRequest};
 use crate::settings::{JobTimes, OnceRun};
-use crate::time::WallTime;
-use crate::timestamps::parse_time;
 
 /// The messages of one process.
 pub(super) struct Messages<'a> {
@@ -203,8 +204,9 @@ fn is_done(start: &StartRequest, run: &RunJson) -> bool {
 mod tests {
     use std::time::Duration;
 
+    use bellwether_jobs::{JobInterval, RunId};
+
     use super::*;
-    use crate::once::{JobInterval, RunId};
 
     #[test]
     fn a_retry_that_finds_a_later_run_is_done_only_if_one_has_succeeded_since_its_own_time() {

@@ -7,7 +7,14 @@ use std::cell::RefCell;
 use std::ffi::{OsStr, OsString};
 use std::io;
 
-use bellwether_core::command::{CommandEnd, StopTimes};
+use bellwether_jobs::{
+    CommandHash, CommandOutcome, RunId, Runner, RunnerReply, RunnerRequest, RunnerWarning, StartRequest,
+};
+use bellwether_process::clock;
+use bellwether_process::input::ConfigFault;
+use bellwether_supervisor::{CommandAdapter, RepeatableInput, StandaloneCommand, supervise};
+use bellwether_types::command::{CommandEnd, StopTimes};
+use bellwether_types::time::WallTime;
 use futures_util::future::LocalBoxFuture;
 use ring::digest::{SHA256, digest};
 
@@ -18,15 +25,9 @@ use super::exit::Exit;
 use super::output::{fail, no_answer, print, print_error};
 use super::sidecar_client::AskFault;
 use super::standalone::{StartError, finish, name_of, prepare, random};
-use crate::clock;
-use crate::input::ConfigFault;
-use crate::once::{
-    CommandHash, CommandOutcome, RunId, Runner, RunnerReply, RunnerRequest, RunnerWarning, StartRequest,
-};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{JobTimes, OnceConfig, OnceFlags, OnceRun, OnceTask};
-use crate::time::WallTime;
-use crate::work::{CommandAdapter, RepeatableInput, StandaloneCommand, supervise};
+use crate::stores::child_environment;
 
 /// The usage line, with what every start needs.
 pub const USAGE: &str = "bellwether once <JOB> --schedule <SCHEDULE> [OPTIONS] -- <COMMAND> [ARGUMENTS]…";
@@ -166,7 +167,7 @@ impl CommandAdapter<Runner> for JobAdapter<'_> {
             ("BELLWETHER_SLOT", granted.slot.clone()),
             ("BELLWETHER_START", granted.starts.to_string()),
         ];
-        StandaloneCommand::start(&self.run.command, &variables, None, times)
+        StandaloneCommand::start(&self.run.command, &child_environment().with(variables), None, times)
     }
 
     fn ended(&self, end: CommandEnd) -> CommandOutcome {

@@ -3,13 +3,14 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use bellwether_election::DeputyState;
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_types::named::Named as _;
+
 use super::page::{Page, Style, Table, Unlisted};
 use super::report::{ReportSource, StatusReport};
 use super::{jobs, locks, shards, terms};
 use crate::api::DeputyBody;
-use crate::election::DeputyState;
-use crate::input::{HumanDuration, printable};
-use crate::named::Named as _;
 
 /// The part of a sidecar that was started with `--never-lead`. It has a state too, but that means nothing for an
 /// observer.
@@ -133,13 +134,14 @@ fn deputy_line(deputy @ DeputyBody { identity, state }: &DeputyBody) -> String {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_election::WorkStatus;
+    use bellwether_types::time::WallTime;
+
     use super::*;
     use crate::api::CandidateBody;
     use crate::cli::status::json;
     use crate::cli::status::report::ReportedLeader;
     use crate::cli::status::roles::{ListState, with_roles};
-    use crate::election::WorkStatus;
-    use crate::time::WallTime;
 
     fn report() -> StatusReport {
         let at = Some("2026-11-22T07:00:00Z".to_owned());

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_store::NamedRecord;
+use bellwether_types::time::WallTime;
 use hyper::{Method, StatusCode};
 use jiff::Timestamp;
 use serde::Deserialize;
 
 use super::page::{Style, Table};
 use crate::cli::ask::{AskError, ask};
-use crate::input::{HumanDuration, printable};
 use crate::jobs::{RunJson, readable};
 use crate::settings::ApiAddress;
-use crate::stores::contract::NamedRecord;
-use crate::time::WallTime;
 
 #[derive(Deserialize)]
 struct SidecarJobs {

@@ -1,12 +1,12 @@
 //! `--all`: the elections of a store, one line for each.
 
+use bellwether_election::WorkStatus;
+use bellwether_process::input::printable;
 use serde::Serialize;
 
 use super::jobs;
 use super::page::{Page, Style, Table, Unlisted};
 use super::report::{ReportSource, StatusReport};
-use crate::election::WorkStatus;
-use crate::input::printable;
 
 /// A sidecar that may not lead writes nothing, and etcd keeps no key of one that has ended.
 const UNLISTED: &str = "An election without any entry in the store cannot be listed.";

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use bellwether_locks::Failure;
+use bellwether_process::input::printable;
 use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 
 use super::page::{Style, Table, Unlisted};
 use super::report::StatusReport;
 use crate::cli::ask::ask;
-use crate::input::printable;
-use crate::locks::{Failure, HolderJson, HoldersJson};
+use crate::locks::{HolderJson, HoldersJson};
 use crate::settings::ApiAddress;
 
 /// The table must leave the leader on the screen. The JSON has all.
@@ -76,8 +77,9 @@ pub fn table(locks: &[HolderJson], is_cut: bool, style: Style) -> Table {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_types::time::WallTime;
+
     use super::*;
-    use crate::time::WallTime;
 
     #[test]
     fn the_table_has_the_first_locks_as_text_and_counts_the_others() {

@@ -20,6 +20,9 @@ use std::fmt::Write as _;
 use std::io::{IsTerminal as _, stdout};
 
 use anyhow::anyhow;
+use bellwether_election::WorkStatus;
+use bellwether_process::clock;
+use bellwether_process::input::{ConfigFault, Setting, is_unprintable};
 use serde::Serialize;
 
 use self::list::ElectionList;
@@ -30,9 +33,6 @@ use self::store::Connections;
 use super::exit::Exit;
 use super::output::{no_answer, print};
 use super::running_sidecar::RunningSidecar;
-use crate::clock;
-use crate::election::WorkStatus;
-use crate::input::{ConfigFault, Setting, is_unprintable};
 use crate::settings::{StatusConfig, StatusFlags, StatusFormat, StatusSource};
 
 /// Examples and exit codes, below the flags.

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_types::time::WallTime;
 use jiff::Timestamp;
 use unicode_width::UnicodeWidthChar as _;
-
-use crate::input::{HumanDuration, printable};
-use crate::time::WallTime;
 
 /// Between two columns.
 pub const GAP: &str = "  ";

@@ -1,13 +1,13 @@
 //! The status of an election, from a sidecar or from its store. It is also the JSON for programs.
 
+use bellwether_election::{LeaderEvidence, WorkStatus};
+use bellwether_types::named::Named as _;
 use serde::{Serialize, Serializer};
 use strum::IntoStaticStr;
 
 use crate::api::{DeputyBody, TermBody};
-use crate::election::{LeaderEvidence, WorkStatus};
 use crate::jobs::RunJson;
 use crate::locks::{GroupJson, HolderJson};
-use crate::named::Named as _;
 use crate::survey::{LockWait, Silence};
 
 /// An election at one moment.

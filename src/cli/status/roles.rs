@@ -1,10 +1,11 @@
 //! Who of the candidates leads, and who is next.
 
+use bellwether_election::etcd::FRONT_SIZE;
+use bellwether_election::{Rank, order_of_claims};
+use bellwether_types::ids::Priority;
+
 use super::report::{CandidateRole, ListedCandidate};
 use crate::api::CandidateBody;
-use crate::election::etcd::FRONT_SIZE;
-use crate::election::{Rank, order_of_claims};
-use crate::ids::Priority;
 
 /// Whether the list of candidates is current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

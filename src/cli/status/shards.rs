@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_locks::MemberState;
+use bellwether_process::input::printable;
+
 use super::page::Table;
 use super::report::StatusReport;
-use crate::input::printable;
-use crate::locks::{GroupJson, GroupsJson, MemberJson, MemberState};
+use crate::locks::{GroupJson, GroupsJson, MemberJson};
 
 /// More would not fit on a line. The JSON has all.
 const RANGES_MAX: usize = 6;

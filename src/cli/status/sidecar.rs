@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
+use bellwether_election::workers::Worker;
+use bellwether_election::{LeaderEvidence, NotLeading, PodFault, WorkStatus};
+use bellwether_process::input::{HumanDuration, shell_word};
+use bellwether_store::ElectionName;
+use bellwether_types::named::Named as _;
 use futures_util::future::OptionFuture;
 use hyper::{Method, StatusCode};
 
@@ -11,12 +16,7 @@ use super::roles::{ListState, with_roles};
 use super::{jobs, locks};
 use crate::api::{EndpointBody, LeaderBody, StatusBody, StoredStatusBody};
 use crate::cli::ask::{AskError, ask};
-use crate::election::{LeaderEvidence, NotLeading, PodFault, WorkStatus};
-use crate::input::{HumanDuration, shell_word};
-use crate::named::Named as _;
 use crate::settings::{ApiAddress, SidecarQuery};
-use crate::stores::contract::ElectionName;
-use crate::workers::Worker;
 
 /// Requests `/status`, and then the stored lock, the jobs, the locks and the shards.
 async fn ask_sidecar(address: &ApiAddress, timeout: Duration, store_timeout: Duration) -> anyhow::Result<StatusReport> {

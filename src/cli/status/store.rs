@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
+use bellwether_process::clock;
+use bellwether_process::input::shell_word;
+use bellwether_store::formats::job::read_record;
+use bellwether_store::{
+    Claims, ClaimsUser, ElectionState, LockAddress, LockState, StoreError, Survey, SurveyScope, Surveyor,
+};
+use bellwether_types::time::WallTime;
+
 use super::list::ElectionList;
 use super::report::{ReportSource, StatusReport};
 use super::{Status, jobs, locks, stored_lock};
-use crate::clock;
-use crate::input::shell_word;
 use crate::locks::{list_groups, list_holders};
 use crate::settings::StoreQuery;
-use crate::stores::contract::{
-    Claims, ClaimsUser, ElectionState, LockAddress, LockState, StoreError, Survey, SurveyScope, Surveyor,
-};
-use crate::stores::formats::job::read_record;
-use crate::time::WallTime;
 
 /// A sidecar that may not lead writes nothing, so the store cannot tell these causes apart.
 const NO_CANDIDATE: &str = "no replica claims the lock: no sidecar runs, every application fails --app-health, or the sidecars \

@@ -1,14 +1,15 @@
 //! The status of an election, from its lock in the store.
 
+use bellwether_election::{LeaderEvidence, LockKind, WorkStatus};
+use bellwether_process::timestamps::seconds;
+use bellwether_store::{LockHolder, LockState, RenewalSign};
+use bellwether_types::time::WallTime;
+use bellwether_types::timings::{Timings, TimingsRequest};
+
 use super::report::{ReportedLeader, StatusReport};
 use super::roles::{ListState, with_roles};
 use crate::api::{CandidateBody, DeputyBody};
-use crate::election::{LeaderEvidence, LockKind, WorkStatus};
-use crate::stores::contract::{LockHolder, LockState, RenewalSign};
 use crate::survey::{StoredLeader, blockage};
-use crate::time::WallTime;
-use crate::timestamps::seconds;
-use crate::timings::{Timings, TimingsRequest};
 
 const FOREIGN_KEY: &str =
     "the holder of the lock is not a registered candidate: it is another program, or has just left";
@@ -83,11 +84,12 @@ fn note_on_record(holder: &LockHolder) -> Option<String> {
 mod tests {
     use std::time::Duration;
 
+    use bellwether_election::etcd::{CandidateKey, CandidateRecord, LockKey};
+    use bellwether_store::ElectionSnapshot;
+    use bellwether_types::ids::{Epoch, Identity, LeaseId, Revision};
+
     use super::*;
     use crate::cli::status::report::{CandidateRole, ReportSource};
-    use crate::election::etcd::{CandidateKey, CandidateRecord, LockKey};
-    use crate::ids::{Epoch, Identity, LeaseId, Revision};
-    use crate::stores::contract::ElectionSnapshot;
 
     const KEY: &str = "/bellwether/default/web";
 

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use bellwether_process::input::{HumanDuration, printable};
+
 use super::page::{Style, Table};
 use crate::api::TermBody;
-use crate::input::{HumanDuration, printable};
 
 /// `terms` begins with the newest. `is_held`: that term still has the lock. Such a term alone is no history.
 pub fn table(terms: &[TermBody], is_held: bool, style: Style) -> Table {

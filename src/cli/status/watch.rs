@@ -6,6 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use bellwether_process::clock;
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_process::timestamps::seconds;
+use bellwether_types::time::WallTime;
 use futures_util::StreamExt as _;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use serde_json::json;
@@ -19,12 +23,8 @@ use super::screen::Screen;
 use super::{Reader, Status, escape_unprintable};
 use crate::cli::exit::Exit;
 use crate::cli::output::{fail, no_answer, print};
-use crate::clock;
-use crate::input::{HumanDuration, printable};
 use crate::settings::StatusFormat;
 use crate::survey::WaitReason;
-use crate::time::WallTime;
-use crate::timestamps::seconds;
 
 /// As in watch(1). A read is about six calls to the store.
 const PAUSE_MIN: Duration = Duration::from_secs(2);

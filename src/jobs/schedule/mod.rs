@@ -8,12 +8,13 @@ mod zone;
 
 use std::ops::Range;
 
+use bellwether_process::timestamps::timestamp;
+use bellwether_types::time::WallTime;
+
 pub use self::error::{MachineZoneError, ScheduleError};
 use self::fields::Fields;
 use self::zone::Period;
 pub use self::zone::Zone;
-use crate::time::WallTime;
-use crate::timestamps::timestamp;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 

@@ -4,11 +4,11 @@ use std::env;
 use std::ops::Range;
 use std::path::Path;
 
+use bellwether_process::files;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use super::{ALL_TIME, MachineZoneError, ScheduleError};
-use crate::files;
 
 /// Where the C library, and so cron, finds zones by name.
 const DATABASE: &str = "/usr/share/zoneinfo";

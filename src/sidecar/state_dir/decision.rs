@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use bellwether_election::{Held, Participation, SavedState};
+use bellwether_process::input::HumanDuration;
+use bellwether_types::time::Instant;
+use bellwether_types::timings::LEASE_TTL_DEFAULT;
 use thiserror::Error;
 
 use super::record::{Damage, SavedTerm, StateOrigin};
-use crate::election::{Held, Participation, SavedState};
-use crate::input::HumanDuration;
-use crate::time::Instant;
-use crate::timings::LEASE_TTL_DEFAULT;
 
 /// The process that now begins.
 #[derive(Clone, Debug)]

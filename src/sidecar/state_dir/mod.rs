@@ -8,7 +8,7 @@
 //! 2. **It is the same folder, in the same boot.** A state is ignored if it was written in another boot or in a copy of
 //!    the folder, or for another election, lock, identity or epoch. So is one that another user could have written,
 //!    because it decides which lease is revoked.
-//! 3. **The store agrees.** The core only tries to use the state: see [`Recovery`](crate::election::Recovery). A record
+//! 3. **The store agrees.** The core only tries to use the state: see [`Recovery`](bellwether_election::Recovery). A record
 //!    must still name the saved holder, and one write replaces that by the new process. A row from before a restart or
 //!    failover of PostgreSQL does not count. In etcd, one transaction writes the new process's nonce into the candidate
 //!    key, if both keys still belong to the saved lease and the lock key is of the saved term. Then a renewal must be
@@ -32,17 +32,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_election::{Participation, Recovery, SavedState};
+use bellwether_process::clock;
+use bellwether_process::input::HumanDuration;
+use bellwether_types::ids::Term;
+use bellwether_types::protections::Sabotage;
 use thiserror::Error;
 use tokio::task::JoinError;
 use tracing::{info, warn};
 
 use super::Config;
-use crate::clock;
 use crate::driver::ElectionConfig;
-use crate::election::{Participation, Recovery, SavedState};
-use crate::ids::Term;
-use crate::input::HumanDuration;
-use crate::protections::Sabotage;
 
 mod decision;
 mod folder;
@@ -54,10 +54,10 @@ mod writer;
 mod tests;
 
 use decision::{CurrentProcess, IgnoreReason, ResumeDecision};
-pub use folder::try_folder;
+pub use folder::{FileId, try_folder};
 use folder::{LockFile, OpenFolder, STATE_FILE};
 pub use ready_mark::ReadyMark;
-use record::{Damage, SavedTerm, StateOrigin};
+pub use record::{Damage, SavedTerm, StateOrigin};
 use writer::{StateWriter, WriteErrorLog};
 
 /// The kernel's id for this boot.

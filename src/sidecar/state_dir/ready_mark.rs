@@ -3,12 +3,12 @@
 use std::io;
 use std::sync::Arc;
 
+use bellwether_types::ids::PodRevision;
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use super::folder::OpenFolder;
 use crate::driver::ElectionConfig;
-use crate::ids::PodRevision;
 
 const FILE: &str = "ready";
 

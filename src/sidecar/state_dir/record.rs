@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use bellwether_election::{Held, Holder, SavedState};
+use bellwether_types::ids::{ClusterId, Epoch, LeaseId, Revision, Term, Uid};
+use bellwether_types::time::{Instant, WallTime};
+use bellwether_types::timings::LEASE_TTL_MAX;
 use serde::{Deserialize, Serialize};
 
 use super::folder::FileId;
-use crate::election::{Held, Holder, SavedState};
-use crate::ids::{ClusterId, Epoch, LeaseId, Revision, Term, Uid};
-use crate::time::{Instant, WallTime};
-use crate::timings::LEASE_TTL_MAX;
 
 /// The format for a lock in etcd, which the first release wrote. It is raised whenever an older program would misread
 /// what a newer one writes.
@@ -206,16 +206,22 @@ pub enum Damage {
     /// The message of the system or of the parser.
     #[error("{0}")]
     Unreadable(String),
+    /// It has this version of the format.
     #[error("its version is {0}, and this program supports {VERSION_OF_ETCD} to {VERSION_OF_RECORD}")]
     Version(u32),
+    /// It lacks the lease.
     #[error("it does not say which lease was held")]
     NoLease,
+    /// It lacks the store.
     #[error("it does not say which store held the lock")]
     NoStore,
+    /// Its fencing token is impossible.
     #[error("its term is not a positive number")]
     Term,
+    /// Its lease TTL is impossible.
     #[error("a lease cannot last {0:?}")]
     Ttl(Duration),
+    /// Its times are later than the clock.
     #[error("its times are in the future")]
     InFuture,
 }

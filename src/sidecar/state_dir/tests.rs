@@ -4,13 +4,13 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::process::Command;
 
+use bellwether_election::Held;
+use bellwether_types::ids::{ClusterId, Epoch, LeaseId, Revision, Term};
+use bellwether_types::time::Instant;
 use tempfile::TempDir;
 
 use super::decision::{Difference, IgnoreReason, ReleaseReason};
 use super::*;
-use crate::election::Held;
-use crate::ids::{ClusterId, Epoch, LeaseId, Revision, Term};
-use crate::time::Instant;
 
 const TTL: Duration = Duration::from_secs(15);
 const VALIDITY: Duration = Duration::from_secs(1);

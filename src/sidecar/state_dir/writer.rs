@@ -163,12 +163,13 @@ impl WriteErrorLog {
 
 #[cfg(test)]
 mod tests {
+    use bellwether_election::{Held, SavedState};
+    use bellwether_types::ids::{ClusterId, Epoch, LeaseId, Revision, Term};
+    use bellwether_types::time::Instant;
+
     use super::*;
-    use crate::election::{Held, SavedState};
-    use crate::ids::{ClusterId, Epoch, LeaseId, Revision, Term};
     use crate::sidecar::state_dir::folder::FileId;
     use crate::sidecar::state_dir::record::StateOrigin;
-    use crate::time::Instant;
 
     fn saved() -> SavedTerm {
         let term = Term { epoch: Epoch(0), token: Revision(7) };

@@ -1,12 +1,12 @@
 //! Metrics of the API server and the pod's label. They exist only when this sidecar uses the API server.
 
+use bellwether_kubernetes_client::{ApiCode, ApiOperation};
+use bellwether_kubernetes_pod::KubernetesReport;
+use bellwether_types::named::Named as _;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts};
 use strum::VariantArray as _;
 
 use super::MetricFactory;
-use crate::named::Named as _;
-use crate::pod::KubernetesReport;
-use crate::stores::kubernetes::{ApiCode, ApiOperation};
 
 /// What this sidecar uses the API server for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,11 +1,11 @@
 //! Metrics of the deputy. They exist only in a sidecar with a heartbeat port.
 
+use bellwether_election::{DeputyState, Dismissal, View};
+use bellwether_types::named::Named as _;
 use prometheus::{IntCounter, IntCounterVec, IntGaugeVec};
 use strum::{IntoStaticStr, VariantArray};
 
 use super::{MetricFactory, Metrics};
-use crate::election::{DeputyState, Dismissal, View};
-use crate::named::Named as _;
 
 /// Why the heartbeat port has closed a connection before its first offer.
 #[derive(Clone, Copy, Debug, IntoStaticStr, VariantArray)]

@@ -4,13 +4,13 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use bellwether_jobs::{JobName, JobRecord, RunState, Trouble};
+use bellwether_types::time::WallTime;
 use prometheus::GaugeVec;
 use prometheus::core::Collector as _;
 use prometheus::proto::MetricFamily;
 
 use super::{MetricFactory, Metrics};
-use crate::once::{JobName, JobRecord, RunState, Trouble};
-use crate::time::WallTime;
 
 /// The label with the job's name. Prometheus already uses the label `job` for the scrape job.
 const JOB_NAME: &str = "job_name";

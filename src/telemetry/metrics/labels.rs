@@ -1,8 +1,7 @@
 //! Label values for requests and connections.
 
+use bellwether_types::named::Named as _;
 use strum::{IntoStaticStr, VariantArray};
-
-use crate::named::Named as _;
 
 /// The paths that are counted separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]

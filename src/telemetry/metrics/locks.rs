@@ -1,9 +1,9 @@
 //! Metrics of named locks and of shards. They exist from the first request on, and no label has a lock's name.
 
+use bellwether_locks::{Counts, GroupCounts, LockNotice, Reply};
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 use super::{MetricFactory, Metrics};
-use crate::locks::{Counts, GroupCounts, LockNotice, Reply};
 
 const RESULTS: [&str; 6] = ["granted", "held", "over", "released", "unknown", "refused"];
 const LOSSES: [&str; 5] = ["session_lost", "owner_silent", "claim_deleted", "not_rewritten", "stop_overdue"];

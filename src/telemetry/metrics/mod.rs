@@ -14,6 +14,14 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use bellwether_election::etcd::{CallErrorKind, Operation};
+use bellwether_election::{
+    ClaimResult, LeaderEvidence, NotLeading, Notice, PublicState, Reason, RenewalFailure, View, WorkStatus,
+};
+use bellwether_kubernetes_pod::KubernetesReport;
+use bellwether_types::named::Named as _;
+use bellwether_types::time::ClockReading;
+use bellwether_types::timings::Timings;
 use prometheus::process_collector::ProcessCollector;
 use prometheus::{
     Encoder, Gauge, GaugeVec, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
@@ -21,21 +29,12 @@ use prometheus::{
 };
 use strum::{VariantArray as _, VariantNames as _};
 
-use crate::election::etcd::{CallErrorKind, Operation};
-use crate::election::{
-    ClaimResult, LeaderEvidence, NotLeading, Notice, PublicState, Reason, RenewalFailure, View, WorkStatus,
-};
-use crate::named::Named as _;
-use crate::pod::KubernetesReport;
-use crate::time::ClockReading;
-use crate::timings::Timings;
 use api_server::ApiServerMetrics;
 pub use api_server::ApiServerUse;
 use deputy::DeputyMetrics;
 pub use deputy::{Refusal, Refusals};
 use jobs::JobMetrics;
 pub use labels::{PushKind, RequestPath};
-pub use leader_port::{PortMetrics, PortResult, RequestResult};
 use locks::LockMetrics;
 use terms::TermMetrics;
 

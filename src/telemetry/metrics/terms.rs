@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use bellwether_election::TermEnd;
+use bellwether_types::named::Named as _;
 use prometheus::{Histogram, IntCounterVec};
 use strum::VariantArray as _;
 
 use super::MetricFactory;
-use crate::election::TermEnd;
-use crate::named::Named as _;
 
 /// From a switchover, over a deputy's release (3 s) and the default lease (15 s), to the long lease (5 min).
 const LEADERLESS_BUCKETS: [f64; 12] = [0.01, 0.05, 0.25, 1.0, 2.5, 5.0, 10.0, 15.0, 20.0, 60.0, 300.0, 600.0];

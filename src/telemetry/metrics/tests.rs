@@ -4,16 +4,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_election::etcd::CallErrorKind;
+use bellwether_election::{NotLeading, View};
+use bellwether_jobs::{JobInterval, JobName, JobRecord, RunId, RunState};
+use bellwether_kubernetes_pod::KubernetesReport;
+use bellwether_locks::{Counts, GroupCounts, GroupName};
+use bellwether_types::ids::{Epoch, Identity};
+use bellwether_types::timings::{Timings, TimingsRequest};
 use strum::VariantNames as _;
 
 use super::{ApiServerUse, Metrics};
-use crate::election::etcd::CallErrorKind;
-use crate::election::{NotLeading, View};
-use crate::ids::{Epoch, Identity};
-use crate::locks::{Counts, GroupCounts, GroupName};
-use crate::once::{JobInterval, JobName, JobRecord, RunId, RunState};
-use crate::pod::KubernetesReport;
-use crate::timings::{Timings, TimingsRequest};
 
 const PAGE: &str = include_str!("../../../docs/metrics.md");
 const RUNBOOKS: &str = include_str!("../../../docs/runbooks/README.md");
@@ -37,7 +37,7 @@ fn all_metrics() -> Metrics {
     let timings = Timings::new(request).expect("the timings are valid");
     let metrics = Metrics::new("web", &timings, ApiServerUse::Label).expect("the names differ");
     metrics.add_leader_port().expect("the names differ");
-    let now = crate::clock::now();
+    let now = bellwether_process::clock::now();
     let record = JobRecord {
         run: RunId::random(1),
         by: Identity::new("web-0"),

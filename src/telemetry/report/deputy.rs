@@ -3,12 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
+use bellwether_election::Dismissal;
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_types::ids::Identity;
+use bellwether_types::timings::Timings;
 use tracing::{info, warn};
-
-use crate::election::Dismissal;
-use crate::ids::Identity;
-use crate::input::{HumanDuration, printable};
-use crate::timings::Timings;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DeputyLog {

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
+use bellwether_election::HandoverRefusal;
+use bellwether_election::workers::WorkerLoss;
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_types::ids::Identity;
 use tracing::{info, warn};
-
-use crate::election::HandoverRefusal;
-use crate::ids::Identity;
-use crate::input::{HumanDuration, printable};
-use crate::workers::WorkerLoss;
 
 pub(super) fn handing_over(to: &Identity) {
     info!("handing over to {}: the other candidates let it claim the lock first", printable(to.as_str()));

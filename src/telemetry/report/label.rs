@@ -2,12 +2,11 @@
 
 use std::collections::HashSet;
 
+use bellwether_election::{LockCheck, PublicState};
+use bellwether_kubernetes_client::{ApiCode, ApiFault, ApiOperation};
+use bellwether_kubernetes_pod::{KubernetesReport, LabelConfig, LabelOffReason, PodLabelConfig};
+use bellwether_types::named::Named as _;
 use tracing::{debug, error, info, warn};
-
-use crate::election::{LockCheck, PublicState};
-use crate::named::Named as _;
-use crate::pod::{KubernetesReport, LabelConfig, LabelOffReason, PodLabelConfig};
-use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 
 /// Writes these log lines.
 pub(super) struct LabelReporter {

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use bellwether_election::etcd::{Alarms, WatchTarget};
+use bellwether_process::input::{printable, shell_word};
+use bellwether_store::lock_key::LockKeyName;
+use bellwether_store_etcd::advice;
+use bellwether_types::ids::{ClusterId, EndpointId, Epoch, Identity, LeaseId, Revision};
+use bellwether_types::time::Instant;
 use tracing::{error, info, warn};
 
 use super::{FAULT_LOG_INTERVAL, Reporter};
-use crate::election::etcd::{Alarms, WatchTarget};
-use crate::ids::{ClusterId, EndpointId, Epoch, Identity, LeaseId, Revision};
-use crate::input::{printable, shell_word};
-use crate::stores::etcd::advice;
-use crate::stores::lock_key::LockKeyName;
-use crate::time::Instant;
 
 /// Faults that last until a person acts, and that happen again at every retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

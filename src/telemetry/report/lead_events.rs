@@ -4,13 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_election::etcd::REVOKE_WAIT;
+use bellwether_election::{Notice, PublicState, Reason, RecentTerm, TermEnd, View};
+use bellwether_kubernetes_pod::PendingEvent;
+use bellwether_types::ids::{Identity, Term};
+use bellwether_types::time::{ClockReading, Instant};
+
 use super::terms::{end_sentence, leaderless_sentence, rounded};
 use super::transition::why_ended;
-use crate::election::etcd::REVOKE_WAIT;
-use crate::election::{Notice, PublicState, Reason, RecentTerm, TermEnd, View};
-use crate::ids::{Identity, Term};
-use crate::pod::PendingEvent;
-use crate::time::{ClockReading, Instant};
 
 /// How long the event of a new leader waits to learn how the last term ended. In etcd that takes a few requests,
 /// and after a release by a deputy also a wait between two of them.

@@ -3,12 +3,13 @@
 use std::collections::HashMap;
 use std::mem::{Discriminant, discriminant};
 
+use bellwether_locks::{LockNotice, NoShare, SHARED_OWNER, Slot, Space};
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_types::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::{FAULT_LOG_INTERVAL, millis};
-use crate::input::{HumanDuration, printable};
-use crate::locks::{LockNotice, NoShare, SHARED_OWNER, Slot, Space, why_deleted, why_limited};
-use crate::time::Instant;
+use crate::locks::{why_deleted, why_limited};
 
 /// How many lines of one kind are written in a [`FAULT_LOG_INTERVAL`]. They show examples, and the metrics count all.
 const LINES_MAX: u64 = 10;

@@ -15,19 +15,19 @@ use std::collections::HashMap;
 use std::io::{self, Write};
 use std::time::Duration;
 
+use bellwether_election::etcd::{CallErrorKind, Operation};
+use bellwether_election::{ClaimResult, Notice, RenewalFailure};
+use bellwether_kubernetes_pod::{KubernetesReport, PodLabelConfig};
+use bellwether_process::input::printable;
+use bellwether_store::lock_key::LockKeyName;
+use bellwether_store_etcd::advise_on_version;
+use bellwether_types::ids::{EndpointId, Identity, Term};
+use bellwether_types::named::Named as _;
+use bellwether_types::time::{ClockReading, Instant};
 use tracing::{debug, error, info, warn};
 
 use super::outlet::STDOUT;
 use crate::driver::ElectionConfig;
-use crate::election::etcd::{CallErrorKind, Operation};
-use crate::election::{ClaimResult, Notice, RenewalFailure};
-use crate::ids::{EndpointId, Identity, Term};
-use crate::input::printable;
-use crate::named::Named as _;
-use crate::pod::{KubernetesReport, PodLabelConfig};
-use crate::stores::etcd::advise_on_version;
-use crate::stores::lock_key::LockKeyName;
-use crate::time::{ClockReading, Instant};
 use label::LabelReporter;
 use lasting_fault::LastingFault;
 pub use lead_events::LeadEvents;

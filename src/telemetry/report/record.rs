@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use bellwether_election::{RecordError, RecordErrorKind};
+use bellwether_process::input::printable;
+use bellwether_types::time::Instant;
 use tracing::{debug, error, warn};
 
 use super::{FAILURE_SERIES_TIMEOUT, FAULT_LOG_INTERVAL, FailureSeries, OUTAGE_LOG_INTERVAL, Reporter};
-use crate::election::{RecordError, RecordErrorKind};
-use crate::input::printable;
-use crate::time::Instant;
 
 /// What failed. Each has its own series in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

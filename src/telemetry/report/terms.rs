@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use bellwether_election::{KnownLeader, Leaderless, Notice, TermEnd};
+use bellwether_process::input::{HumanDuration, printable};
+use bellwether_process::timestamps::millis;
+use bellwether_types::named::Named as _;
 use tracing::{info, warn};
 
 use super::handover::hook_failed;
-use crate::election::{KnownLeader, Leaderless, Notice, TermEnd};
-use crate::input::{HumanDuration, printable};
-use crate::named::Named as _;
-use crate::timestamps::millis;
 
 pub(super) fn ended(leader: &KnownLeader, how: TermEnd) {
     let (term, epoch, ended) = (leader.term.token.0, leader.term.epoch.0, how.as_str());

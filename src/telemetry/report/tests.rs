@@ -1,16 +1,17 @@
 use std::sync::Arc;
 
+use bellwether_election::etcd::WatchTarget;
+use bellwether_election::{KnownLeader, Leaderless, Participation, PublicState, Reason, TermEnd};
+use bellwether_kubernetes_pod::LabelOffReason;
+use bellwether_process::input::shell_word;
+use bellwether_store::ElectionName;
+use bellwether_store_etcd::{ConfiguredEtcd, EtcdConfig};
+use bellwether_types::ids::{Epoch, Revision};
+use bellwether_types::time::WallTime;
+use bellwether_types::timings::{Timings, TimingsRequest};
+
 use super::*;
-use crate::election::etcd::WatchTarget;
-use crate::election::{KnownLeader, Leaderless, Participation, PublicState, Reason, TermEnd};
-use crate::ids::{Epoch, Revision};
-use crate::input::shell_word;
-use crate::pod::LabelOffReason;
-use crate::stores::contract::ElectionName;
-use crate::stores::etcd::{ConfiguredEtcd, EtcdConfig};
 use crate::telemetry::logs::tests::Written;
-use crate::time::WallTime;
-use crate::timings::{Timings, TimingsRequest};
 
 fn election() -> ElectionConfig {
     let name = ElectionName { namespace: "default".into(), name: "web".into() };

@@ -1,10 +1,9 @@
 //! One log line per transition: the old state, the new state, the reason, and what comes next.
 
+use bellwether_election::{PublicState, Reason};
+use bellwether_types::ids::Term;
+use bellwether_types::named::Named as _;
 use tracing::{info, warn};
-
-use crate::election::{PublicState, Reason};
-use crate::ids::Term;
-use crate::named::Named as _;
 
 const RELEASED_OR_EXPIRED: &str =
     "it could not keep the lock: its deputy may have released it, or its lease has run out";

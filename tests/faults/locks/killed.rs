@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bellwether::locks::LISTED_MAX;
+use bellwether_locks::LISTED_MAX;
 use support::rig::block_on;
 use support::sidecar::Lock;
 use support::{Moment, Wait, figure};

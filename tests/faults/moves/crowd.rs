@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bellwether_core::election::etcd::FRONT_SIZE;
+use bellwether_election::etcd::FRONT_SIZE;
 use support::etcd::EtcdCluster;
 use support::group::{LeadingAnswer, SidecarGroup};
 use support::{Moment, SidecarOptions, released, skip};

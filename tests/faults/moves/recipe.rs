@@ -1,4 +1,4 @@
-//! Another program competes for the lock key as stores/FORMATS.md says. It knows no other key.
+//! Another program competes for the lock key as crates/store/FORMATS.md says. It knows no other key.
 
 use std::time::Duration;
 
@@ -86,7 +86,7 @@ async fn it_gets_the_lock_from_a_release_and_never_from_a_move() -> Result<()> {
 }
 
 mod soak {
-    use bellwether_core::election::etcd::FRONT_SIZE;
+    use bellwether_election::etcd::FRONT_SIZE;
 
     use super::{Result, it_shares_the_lock_with};
 

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether_core::locks::SHARDS_MAX;
+use bellwether_locks::SHARDS_MAX;
 use serde_json::Value;
 use support::etcd::security::LOCK_KEY;
 use support::etcd::{EtcdCluster, EtcdOptions};

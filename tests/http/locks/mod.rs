@@ -6,7 +6,7 @@ mod waiting;
 
 use anyhow::Result;
 use bellwether::api::{Limits, LocalApi};
-use bellwether::election::{NotLeading, View};
+use bellwether_election::{NotLeading, View};
 use serde_json::{Value, json};
 use support::eventually;
 use support::sidecar::LockStore;

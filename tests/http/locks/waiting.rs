@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bellwether::api::{Limits, LocalApi, PUSH_SLOTS_MAX};
-use bellwether::election::{NotLeading, View};
-use bellwether::locks::WAITERS_MAX;
 use bellwether::telemetry::metrics::PushKind;
+use bellwether_election::{NotLeading, View};
+use bellwether_locks::WAITERS_MAX;
 use support::eventually;
 use support::sidecar::LockStore;
 
@@ -91,7 +91,7 @@ async fn a_wait_ends_with_the_owners_release_an_obstacle_or_the_stop() -> Result
     sidecar.lock("DELETE", "a?owner=first", 204).await?;
     assert_eq!(waiters[1].answer(false).await?.status, 503);
     sidecar.publish(standby());
-    sidecar.locks.end_by(bellwether::clock::now().boot);
+    sidecar.locks.end_by(bellwether_process::clock::now().boot);
     assert_eq!(waiters[2].answer(false).await?.json()["error"], "this sidecar is stopping");
     Ok(())
 }

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow, bail};
-use bellwether::ids::{Epoch, Identity, Revision, Server};
-use bellwether::records::Version;
-use bellwether::stores::contract::{Claims, ClaimsUser};
-use bellwether::stores::settings::parse_store;
-use bellwether::time::WallTime;
-use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
-use bellwether_core::locks::{
+use bellwether::stores::parse_store;
+use bellwether_locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
+use bellwether_locks::{
     Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, ServerRecord, SessionId,
     SessionRecord, Slot, Subject,
 };
+use bellwether_store::{Claims, ClaimsUser};
+use bellwether_types::ids::{Epoch, Identity, Revision, Server};
+use bellwether_types::records::Version;
+use bellwether_types::time::WallTime;
 use futures_util::future::join_all;
 use support::PATIENCE;
 use support::postgres::{DATABASE, PASSWORD, Postgres};

@@ -5,7 +5,7 @@ mod candidate;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether_core::election::etcd::FRONT_SIZE;
+use bellwether_election::etcd::FRONT_SIZE;
 use nix::sys::signal::Signal;
 use support::amount::trials;
 use support::etcd::{EtcdCluster, EtcdOptions};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive};
-use bellwether_core::locks::{Answer, Call, Operation, SessionId, Subject};
+use bellwether_locks::ExpiryOperation::{Confirm, KeepAlive};
+use bellwether_locks::{Answer, Call, Operation, SessionId, Subject};
 use support::Proxy;
 use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};
 

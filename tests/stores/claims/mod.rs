@@ -9,21 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use bellwether::ids::{Epoch, Identity, Revision, Server};
-use bellwether::records::{Stored, Version};
-use bellwether::stores::contract::{Claims, ClaimsUser};
-use bellwether::stores::settings::parse_store;
-use bellwether::time::WallTime;
-use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
-use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
-use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
-use bellwether_core::locks::{
+use bellwether::stores::parse_store;
+use bellwether_locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
+use bellwether_locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
+use bellwether_locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
+use bellwether_locks::{
     Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Mark, Operation, Process, Purpose, Raise, SLOTS_MAX,
     ServerRecord, SessionId, SessionRecord, Slot, Space, Subject, WatchReport,
 };
-use bellwether_core::model::StoreKind;
+use bellwether_store::{Claims, ClaimsUser};
+use bellwether_types::ids::{Epoch, Identity, Revision, Server};
+use bellwether_types::records::{Stored, Version};
+use bellwether_types::time::WallTime;
 use futures_util::StreamExt as _;
 use futures_util::future::{join_all, try_join_all};
+use models::StoreKind;
 use support::PATIENCE;
 use support::sidecar::LockStore;
 use tokio::time::timeout;

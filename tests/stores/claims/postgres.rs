@@ -3,10 +3,10 @@
 use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
-use bellwether::ids::Server;
-use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite};
-use bellwether_core::locks::PeerOperation::RenewSession;
-use bellwether_core::locks::{Answer, Claim, Failure, GroupName, Operation, SLOTS_MAX, SessionId, WatchReport};
+use bellwether_locks::FailoverOperation::{ReadServer, Rewrite};
+use bellwether_locks::PeerOperation::RenewSession;
+use bellwether_locks::{Answer, Claim, Failure, GroupName, Operation, SLOTS_MAX, SessionId, WatchReport};
+use bellwether_types::ids::Server;
 use futures_util::StreamExt as _;
 use support::PATIENCE;
 use support::postgres::{PASSWORD, PgBouncer, PoolMode, Postgres, USER, url_of};

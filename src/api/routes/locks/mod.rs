@@ -14,6 +14,8 @@ use axum::extract::{FromRequestParts, OptionalFromRequestParts, Path, State};
 use axum::http::request::Parts;
 use axum::http::{Response, StatusCode, Uri, header};
 use axum::response::IntoResponse as _;
+use bellwether_election::NotLeading;
+use bellwether_locks::{Failure, LockName, Reply, Request, RequestKind, UnknownReason};
 
 use self::parameters::{read_nothing, read_release, read_request};
 use crate::api::connection::PendingExtension;
@@ -22,8 +24,7 @@ use crate::api::refusal::{RETRY_AFTER, Refusal, json, whole_seconds};
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
 use crate::api::term_headers::with_term;
-use crate::election::NotLeading;
-use crate::locks::{Failure, GrantJson, HeldJson, LockName, Reply, Request, RequestKind, UnknownJson, UnknownReason};
+use crate::locks::{GrantJson, HeldJson, UnknownJson};
 use crate::telemetry::metrics::PushKind;
 
 const NO_PLACE: &str = "the lock is held, and this sidecar has no place for another request that waits; let fewer \

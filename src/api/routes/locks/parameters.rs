@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::http::Uri;
+use bellwether_locks::{
+    INDEXES_MAX, ListParameters, ListVersion, Process, RequestKind, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX,
+    VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN,
+};
+use bellwether_types::ids::Revision;
+use bellwether_types::owner::Owner;
 
 use crate::api::query::{Parameters, bad_request, query_pairs, read_duration, read_owner, read_switch};
 use crate::api::refusal::Refusal;
-use crate::ids::Revision;
-use crate::locks::{
-    INDEXES_MAX, ListParameters, ListVersion, Owner, Process, RequestKind, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX,
-    VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN,
-};
 
 /// A client that wants to wait longer sends a new request, and so learns whether the sidecar is still alive.
 const WAIT_MAX: Duration = Duration::from_hours(1);

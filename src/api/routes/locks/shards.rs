@@ -8,6 +8,7 @@ use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
 use axum::http::{Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
+use bellwether_locks::{GroupName, ShardReply, ShardRequest, ShardRequestKind};
 use serde_json::json;
 
 use super::parameters::{read_leave, read_list_request, read_nothing};
@@ -17,7 +18,7 @@ use crate::api::query::{bad_request, truncated};
 use crate::api::refusal::{Refusal, json};
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
-use crate::locks::{GroupName, GroupsJson, ShardListJson, ShardReply, ShardRequest, ShardRequestKind};
+use crate::locks::{GroupsJson, ShardListJson};
 use crate::telemetry::metrics::PushKind;
 
 /// The group in the path of a request.

@@ -10,6 +10,8 @@ use axum::body::Body;
 use axum::extract::{FromRequestParts, Path, State};
 use axum::http::request::Parts;
 use axum::http::{Response, StatusCode, Uri, header};
+use bellwether_election::{NotLeading, Participation};
+use bellwether_jobs::{JobName, StartDecision};
 use serde::Serialize;
 
 use self::parameters::{read_ask, read_end};
@@ -19,9 +21,7 @@ use crate::api::query::{bad_request, truncated};
 use crate::api::refusal::{Refusal, json, whole_seconds};
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
-use crate::election::{NotLeading, Participation};
 use crate::jobs::{ASK_AGAIN, AnswerJson, CLAIM_IS_SENT, JobError, RunJson};
-use crate::once::{JobName, StartDecision};
 
 /// How often the metrics of jobs are read from the store: as often as Prometheus scrapes by default.
 const METRICS_INTERVAL: Duration = Duration::from_mins(1);

@@ -3,15 +3,15 @@
 use std::borrow::Cow;
 
 use axum::http::Uri;
+use bellwether_jobs::{CommandHash, Ending, JobInterval, KeepAlive, Neighbours, RunId, StartRequest};
+use bellwether_process::input::{HumanDuration, parse_duration};
+use bellwether_process::timestamps::parse_time;
+use bellwether_types::ids::Identity;
+use bellwether_types::time::WallTime;
 
 use crate::api::query::{Parameters, bad_request, read_switch};
 use crate::api::refusal::Refusal;
-use crate::ids::Identity;
-use crate::input::{HumanDuration, parse_duration};
 use crate::jobs::schedule::{Schedule, Zone};
-use crate::once::{CommandHash, Ending, JobInterval, KeepAlive, Neighbours, RunId, StartRequest};
-use crate::time::WallTime;
-use crate::timestamps::parse_time;
 
 const EXAMPLE: &str = "?every=24h&run=$(uuidgen)";
 const EXAMPLE_OF_AN_END: &str = "/end?run=<the id>&exit_code=0";

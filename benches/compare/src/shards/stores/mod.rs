@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use bellwether_core::model::StoreKind;
+use models::StoreKind;
 use serde::{Deserialize, Serialize};
 use support::Moment;
 use tokio::runtime::Runtime;
