@@ -53,6 +53,7 @@ enum Restriction {
     LeaseHasLedWithDeputy,
 }
 
+/// A standby that does not want the lock neither claims it nor accepts a switchover.
 const AGAINST_WANTING_THE_LOCK: &[Restriction] = &[
     Restriction::NotStandingBy,
     Restriction::NotEligible,

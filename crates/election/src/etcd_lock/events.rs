@@ -166,9 +166,7 @@ impl EtcdLock {
                 self.leader_reads.on_keys_read(&self.facts, sent.at.boot, at, Some(leader), &keys);
             }
             (&Call::ReleaseFor { version, .. }, Body::Gone) => {
-                self.leader_reads.on_release_tried(now.boot, version);
-                // Only a read shows whether the lock was released. The watch's member may have been lost with the leader.
-                self.reads.read_by(now.boot);
+                self.reads.read_by(self.leader_reads.on_release_tried(now.boot, version));
             }
             (Call::Hold { .. }, Body::Holding { is_permitted }) => {
                 self.deleted_lock.on_held_key_written(is_permitted);

@@ -94,10 +94,13 @@ impl LeaderReads {
         self.newest = Some(LeaderKey { token: lock.create_revision, key, at, sent, tried });
     }
 
-    pub const fn on_release_tried(&mut self, now: Instant, version: Revision) {
+    /// Returns when to read the lock, because the response does not say whether it was released. The watch is not enough:
+    /// its member may have been lost with the leader.
+    pub const fn on_release_tried(&mut self, now: Instant, version: Revision) -> Instant {
         if let Some(read) = &mut self.newest {
             read.tried = Some((version, now));
         }
+        now
     }
 
     pub fn deadline(&self, facts: &Facts, requests: &Requests) -> Option<Instant> {
