@@ -141,7 +141,7 @@ fuzz: ## Fuzz the leader port's HTTP framing, each fuzzer for DURATION (10m); ON
 
 .PHONY: mutants
 mutants: ## Change the core in small ways, and list the changes that its tests miss (SHARD=0/40: one part; ARGS='--file rules.rs')
-	@$(WITH) mutants -- cargo mutants $(addprefix --package bellwether-,election jobs locks) $(if $(SHARD),--shard $(SHARD)) $(ARGS)
+	@$(WITH) mutants -- cargo mutants $(addprefix --package bellwether-,election jobs locks types) $(if $(SHARD),--shard $(SHARD)) $(ARGS)
 
 # The tools that the store of each lock needs.
 FAULT_TOOLS_etcd = $(ETCD) faults

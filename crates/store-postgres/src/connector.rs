@@ -286,7 +286,7 @@ impl Connector {
                 warn!(%table, "{}", printable(warning));
             } else {
                 // `once` and `lock` show this target only on a terminal.
-                warn!(target: "crate::lasting", %table, "{}", printable(warning));
+                warn!(target: "bellwether_store_postgres::lasting", %table, "{}", printable(warning));
             }
         }
     }
