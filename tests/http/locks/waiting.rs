@@ -118,5 +118,16 @@ async fn waiters_are_limited_and_close_no_connection_of_a_poll_or_an_owner() -> 
         streams.push(Events::open(sidecar.api, &[]).await?);
     }
     assert!(sidecar.lock("POST", "a?owner=more&wait=1h", 403).await?.body.contains("no place"));
-    sidecar.lock("POST", "free?owner=more&wait=1h", 200).await.map(drop)
+    sidecar.lock("POST", "free?owner=more&wait=1h", 200).await?;
+
+    // A member of a group gets its list, although it has asked to wait beyond the time limit of a request.
+    let (mut member, mut seen) = (sidecar.client().await?, String::new());
+    loop {
+        let list = member.ask("POST", &format!("/shards/g?owner=m&of=1&valid_for=1h{seen}")).await?;
+        assert_eq!(list.status, 200, "{list:?}");
+        let next = format!("&wait=1h&seen={}", list.json()["version"].as_str().unwrap_or_default());
+        if std::mem::replace(&mut seen, next) == seen {
+            return Ok(());
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! `/shards`: the shards of an owner, and who has which.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Extension;
 use axum::body::Body;
@@ -21,6 +22,10 @@ use crate::api::shared::Shared;
 use crate::locks::{GroupsJson, ShardListJson};
 use crate::telemetry::metrics::PushKind;
 
+/// A request that finds no free slot must end within the time limit of an ordinary request. It still waits, because an
+/// immediate response would make the client spin.
+const WAIT_WITHOUT_SLOT_MAX: Duration = Duration::from_secs(2);
+
 /// The group in the path of a request.
 pub(in crate::api) struct Group(GroupName);
 
@@ -40,9 +45,11 @@ pub(in crate::api) async fn ask(
     Extension(pending): PendingExtension,
     uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
-    let (owner, parameters) = read_list_request(&uri)?;
-    // Without a place it waits as an ordinary request. That is short, and an immediate response would make the client spin.
+    let (owner, mut parameters) = read_list_request(&uri)?;
     let slot = (!parameters.wait.is_zero()).then(|| shared.push_slots.take(PushKind::Locks)).flatten();
+    if slot.is_none() {
+        parameters.wait = parameters.wait.min(WAIT_WITHOUT_SLOT_MAX);
+    }
     let response = list_shards(&shared, ShardRequest { group, owner, kind: ShardRequestKind::List(parameters) });
     let Some(slot) = slot else { return Ok(response.await) };
     Ok(pending.wait(slot, response).await)
