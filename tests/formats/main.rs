@@ -53,7 +53,7 @@ fn every_sample_opens_with_the_values_that_were_stored() -> Result<()> {
     for open in [keys_in_etcd, records, jobs, claims, server_rows, state_files] {
         open(&mut samples)?;
     }
-    assert_eq!(samples.0.into_keys().collect::<Vec<_>>(), ["README.md"], "a sample was not opened");
+    assert!(samples.0.is_empty(), "these samples were not opened: {:?}", samples.0.keys());
     Ok(())
 }
 
