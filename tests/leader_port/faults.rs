@@ -27,8 +27,11 @@ fn pair_with_heartbeat(store: &LockStore) -> Result<(Replica, Replica, support::
 #[test]
 fn nothing_reaches_another_program_that_gets_the_address_of_a_dead_leader() -> Result<()> {
     let store = etcd()?;
-    let (mut leader, standby, _proxy) = pair_with_heartbeat(&store)?;
+    let (mut leader, standby, proxy) = pair_with_heartbeat(&store)?;
     leader.sidecar.kill9()?;
+    // A new pod takes far longer to start than a standby takes to notice the end of a connection.
+    proxy.cut_and_refuse();
+    standby.sidecar.wait_for_log("cannot reach its heartbeat port")?;
     start_application("stranger", ([0, 0, 0, 0], leader.port.port()).into())?;
     standby.closes_after_the_wait("the heartbeat connection to the leader web-0 has broken")
 }
