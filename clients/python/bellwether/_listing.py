@@ -43,7 +43,9 @@ def read_listing(answer: Answer, of: int) -> Listing:
     epoch, given = answer.field("epoch", int), answer.sent + answer.seconds("waited_ms")
     terms = {_index(it, of): _number(it, "term") for it in answer.field("shards", list)}
     moving = answer.field("stopping", list)
-    stopping = {_index(it, of): ((epoch, _number(it, "term")), _number(it, "valid_for_ms") / 1000) for it in moving}
+    stopping: dict[int, tuple[Fence, float]] = {
+        _index(it, of): ((epoch, _number(it, "term")), _number(it, "valid_for_ms") / 1000) for it in moving
+    }
     return Listing(terms, Grant(0, epoch, 0, given, answer.seconds("valid_for_ms")), stopping)
 
 
