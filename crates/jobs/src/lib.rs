@@ -2,7 +2,7 @@
 //!
 //! The scheduler of every replica fires, and each replica asks whether to start. The state of a job is one [`JobRecord`]
 //! in the lock's store. A record is replaced only if its version has not changed, so only one of two requests at the
-//! same time gets the run. This folder decides, and does no IO: [`rules`] decides which replica may start, [`JobRequest`]
+//! same time gets the run. This crate decides, and does no IO: [`rules`] decides which replica may start, [`JobRequest`]
 //! which calls the store gets, and [`Runner`] what the replica must do. The program's `src/jobs/` carries this out.
 
 // Lints for the product, not for its tests. The reasons are in the workspace's Cargo.toml.
