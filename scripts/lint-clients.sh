@@ -31,12 +31,12 @@ check_python() {
   local settings=clients/python/pyproject.toml sources recipe
   # Two runs, because ruff sorts the package's import as local in its tests, and as that of a library elsewhere.
   ruff_checks clients/python
-  mapfile -t sources < <(files {examples,tests/clients,tests/faults}/'*.py')
+  mapfile -t sources < <(files {examples,tests/clients,tests/locks}/'*.py')
   ruff_checks --config "$settings" "${sources[@]}"
   export MYPYPATH=clients/python
   local mypy=(lint-python -m mypy --config-file "$settings" --strict --cache-dir "$work/mypy" --no-error-summary
     --python-executable "$(type -P recipes-python)")
-  mapfile -t sources < <(files {clients,examples,tests/clients,tests/faults}/'*.py' ':!examples/recipes')
+  mapfile -t sources < <(files {clients,examples,tests/clients,tests/locks}/'*.py' ':!examples/recipes')
   try "${mypy[@]}" "${sources[@]}"
   # One run each, because their files have the same names. Celery and APScheduler have no types.
   for recipe in examples/recipes/*/requirements.txt; do

@@ -16,7 +16,6 @@ use support::{HttpClient, PATIENCE, Sidecar, SidecarOptions, Wait, wait_for};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-pub const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 /// A command that works until it is stopped.
 pub const WORK: &str = r#"while :; do echo >> "$WORK"; sleep 0.2; done"#;
 
@@ -42,7 +41,8 @@ pub struct SetUp {
 impl SetUp {
     pub fn new(lock: Lock) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let store = runtime.block_on(LockStore::start(lock, EtcdOptions { own_id: true, ..EtcdOptions::fast() }))?;
+        let store =
+            runtime.block_on(LockStore::start_with(lock, EtcdOptions { own_id: true, ..EtcdOptions::fast() }))?;
         let store_flags = store.arguments().into_iter().map(str::to_owned).collect();
         let folder = TempDir::new()?;
         File::create(folder.path().join("work"))?;
@@ -67,7 +67,7 @@ impl SetUp {
 
     /// The next replica, with `bellwether run`. In `flags`, `_` stands for a space.
     pub fn options(&self, flags: &str) -> SidecarOptions {
-        let mut options = SidecarOptions::new(PROGRAM, &format!("web-{}", self.replicas.len()), &[]);
+        let mut options = SidecarOptions::new(&format!("web-{}", self.replicas.len()), &[]);
         options.arguments.clone_from(&self.store_flags);
         options.arguments.extend(flags.split_whitespace().map(|word| word.replace('_', " ")));
         options.with_env("WORK", &self.path("work").display().to_string())

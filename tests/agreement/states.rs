@@ -17,7 +17,7 @@ use support::{Direction, Flow, Process, Sidecar, SidecarOptions};
 
 use crate::row::Limit::CheckOnlyWarns;
 use crate::row::{IN_ETCD, Row, WITH_DEPUTY, WITH_SERVER, row};
-use crate::set_up::{PROGRAM, SetUp, WORK};
+use crate::set_up::{SetUp, WORK};
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces";
 
@@ -90,7 +90,7 @@ fn etcd() -> Vec<Row> {
             it.both("")
         }),
         row("the key is used with the other --lock", &[Queue], |it| {
-            let other = SidecarOptions::new(PROGRAM, "other", &[it.store.etcd()?.endpoint()]);
+            let other = SidecarOptions::new("other", &[it.store.etcd()?.endpoint()]);
             it.keep(Sidecar::start_leader(&other)?);
             it.both("")
         })

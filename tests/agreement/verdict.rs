@@ -1,7 +1,6 @@
 //! Watches the work of a set-up, and compares each tool with it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
@@ -9,7 +8,7 @@ use support::sidecar::Lock;
 
 use crate::alerts::Scrapes;
 use crate::row::{Limit, Row};
-use crate::set_up::{PROGRAM, Replica, SetUp};
+use crate::set_up::{Replica, SetUp};
 
 /// The seconds in which a handover or a failover can still bring the work back, before the tools are asked.
 const SETTLING_SECONDS: usize = 15;
@@ -86,8 +85,8 @@ fn observe(set_up: &SetUp) -> Result<Observations> {
         }
         seen.scrapes.add_round(&pods);
         for (source, flags) in sources.into_iter().filter(|_| round % STATUS_STRIDE == 0) {
-            let mut status = Command::new(PROGRAM);
-            status.env_clear().args(["status", "--require-leader", "--election=test", "--timeout=5s"]).args(flags);
+            let mut status = support::bellwether();
+            status.args(["status", "--require-leader", "--election=test", "--timeout=5s"]).args(flags);
             seen.status.entry(source).or_default().push(status.output()?.status.success() == is_working);
         }
     }
@@ -111,8 +110,8 @@ fn judge_check(set_up: &SetUp, row: &Row, is_working: bool) -> Result<Option<Str
 }
 
 fn check(Replica { options, http, telemetry, .. }: &Replica) -> Result<Value> {
-    let mut check = Command::new(PROGRAM);
-    check.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).envs(options.environment.clone());
+    let mut check = support::bellwether();
+    check.envs(options.environment.clone());
     check.args(["check", "--output=json", "--election", &options.election, "--identity", &options.identity]);
     check.args([format!("--http={http}"), format!("--telemetry={telemetry}")]).args(&options.arguments);
     let output = check.args((!options.command.is_empty()).then_some("--")).args(&options.command).output()?;

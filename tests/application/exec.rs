@@ -13,7 +13,7 @@ use crate::fixture::HealthFixture;
 #[test]
 fn a_health_command_and_its_child_end_with_the_sidecar() -> Result<()> {
     let mut fixture = HealthFixture::new()?;
-    let file = fixture.path("pids");
+    let file = fixture.store.path("pids");
     let command = format!("exec:trap '' TERM; sleep 600 & echo $! $$ >> {}; wait", file.display());
     let probes = ["--app-health", &command, "--app-health-interval", "1h", "--app-health-timeout", "1h"];
     fixture.group.join_as("probing", &fixture.group.options("probing").with(&probes))?;

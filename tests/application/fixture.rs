@@ -1,13 +1,11 @@
 //! Sidecars with an application each, and a file as their lock.
 
 use std::fs;
-use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 use support::group::{NEVER_EXPIRES, SidecarGroup};
 use support::sidecar::LockStore;
 use support::wait_for;
-use tempfile::TempDir;
 
 /// An application is unhealthy after two seconds of failures, which a pause of a busy machine does not cause.
 pub const PROBES: [&str; 6] =
@@ -21,37 +19,27 @@ const SHORT_VALIDITY: [&str; 2] = ["--answer-validity", "100ms"];
 pub struct HealthFixture {
     pub store: LockStore,
     pub group: SidecarGroup,
-    folder: TempDir,
 }
 
 impl HealthFixture {
     pub fn new() -> Result<Self> {
         let store = LockStore::file()?;
-        let group = SidecarGroup::new(
-            env!("CARGO_BIN_EXE_bellwether"),
-            Vec::new(),
-            &[&store.arguments(), &NEVER_EXPIRES, &SHORT_VALIDITY],
-        );
-        Ok(Self { store, group, folder: TempDir::new()? })
-    }
-
-    /// A file of this fixture.
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        let group = SidecarGroup::new(&[], &[&store.arguments(), &NEVER_EXPIRES, &SHORT_VALIDITY]);
+        Ok(Self { store, group })
     }
 
     pub fn start_application(&self, name: &str) -> Result<()> {
-        Ok(fs::write(self.path(name), "")?)
+        Ok(fs::write(self.store.path(name), "")?)
     }
 
     pub fn end_application(&self, name: &str) -> Result<()> {
-        Ok(fs::remove_file(self.path(name))?)
+        Ok(fs::remove_file(self.store.path(name))?)
     }
 
     /// Starts a sidecar that checks the application of this name. `sabotage` is a protection to turn off. Does not wait
     /// for anything.
     pub fn join(&mut self, name: &str, more: &[&str], sabotage: Option<&str>) -> Result<()> {
-        let target = format!("file:{}", self.path(name).display());
+        let target = format!("file:{}", self.store.path(name).display());
         let mut options = self.group.options(name).with(&["--app-health", &target]).with(&PROBES).with(more);
         if let Some(protection) = sabotage {
             options = options.with_env("BELLWETHER_SABOTAGE", protection);

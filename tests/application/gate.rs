@@ -24,15 +24,17 @@ fn an_unhealthy_leader_resigns_and_a_healthy_standby_leads() -> Result<()> {
     ensure!(new.name == "heir", "{} leads", new.name);
     fixture.wait_for_reason("old", UNHEALTHY)?;
     fixture.group.wait_for_log("old", "app_unhealthy")?;
-    fixture.group.wait_for_log("old", &format!("the application is unhealthy: {}", fixture.path("old").display()))?;
+    fixture
+        .group
+        .wait_for_log("old", &format!("the application is unhealthy: {}", fixture.store.path("old").display()))?;
     fixture.group.end().map(drop)
 }
 
 #[test]
 fn the_next_leader_waits_for_a_worker_that_outlives_a_failed_health_check() -> Result<()> {
     let fixture = HealthFixture::new()?;
-    let options = |name| fixture.store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&["--lease-ttl", "1h"]);
-    let target = format!("file:{}", fixture.path("shipper").display());
+    let options = |name| fixture.store.sidecar(name).with(&["--lease-ttl", "1h"]);
+    let target = format!("file:{}", fixture.store.path("shipper").display());
     fixture.start_application("shipper")?;
     // The worker's responses outlast any pause of a busy machine.
     let old = Sidecar::start(&options("old").with(&["--app-health", &target]).with(&PROBES).with(&[

@@ -115,7 +115,7 @@ fn check(language: &Language) -> Result<()> {
 
     let store = LockStore::file()?;
     let start = |name| {
-        let options = store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&NEVER_EXPIRES);
+        let options = store.sidecar(name).with(&NEVER_EXPIRES);
         Sidecar::start(&options.with(&["--answer-validity", &format!("{}s", VALIDITY.as_secs())]))
     };
     let mut sidecar = start("web-0")?;

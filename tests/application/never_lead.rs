@@ -14,7 +14,7 @@ use support::group::{NEVER_EXPIRES, SidecarGroup};
 #[tokio::test]
 async fn an_observer_names_the_leader_with_only_read_permission_and_without_a_lease() -> Result<()> {
     let mut etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
-    let mut group = SidecarGroup::new(env!("CARGO_BIN_EXE_bellwether"), etcd.endpoints(), &[&NEVER_EXPIRES]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&NEVER_EXPIRES]);
     etcd.add_user("leader", "secret", LOCK_KEY).await?;
     let mut client = etcd.any_client().await?;
     client.user_add("watcher", "secret", None).await?;
@@ -45,7 +45,7 @@ async fn an_observer_names_the_leader_with_only_read_permission_and_without_a_le
 
     let at = group.sidecar("watcher")?.http().to_string();
     let status = ["status", "--timeout", "60s", "--api", &at];
-    let table = String::from_utf8(Command::new(env!("CARGO_BIN_EXE_bellwether")).args(status).output()?.stdout)?;
+    let table = String::from_utf8(Command::new(support::program()).args(status).output()?.stdout)?;
     ensure!(table.contains(&format!("Source    observer watcher at http://{at} (etcd connected)\n")), "{table}");
     ensure!(table.contains("watcher does not lead: it was started with --never-lead"), "{table}");
     group.end().map(drop)

@@ -13,8 +13,6 @@ use support::{Sidecar, wait_for};
 
 use crate::program::say;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-
 #[test]
 fn check_ends_with_the_timings_of_the_manual() -> Result<()> {
     let store = ["--election=web", &format!("--etcd-endpoints=http://{}", free_loopback_address()?)];
@@ -34,11 +32,11 @@ fn check_ends_with_the_timings_of_the_manual() -> Result<()> {
         assert!(said.code == Some(1) && said.out.contains("\nFAIL  connection  "), "{said:?}");
         assert!(said.out.lines().rev().zip(expected.iter().rev()).all(|(line, end)| line.ends_with(end)), "{said:?}");
     }
-    let failover = &Checked::run(BINARY, &[&store], 1)?.0["timings"]["failover"];
+    let failover = &Checked::run(&[&store], 1)?.0["timings"]["failover"];
     assert_eq!([&failover["min_ms"], &failover["max_ms"]], [&json!(10_000), &json!(15_000)]);
     let folder = tempfile::tempdir()?;
     let file = ["--election=web", "--answer-validity=2s", &format!("--lock-dir={}", folder.path().display())];
-    assert_eq!(Checked::run(BINARY, &[&file], 0)?.0["timings"]["failover"]["max_ms"], 2000);
+    assert_eq!(Checked::run(&[&file], 0)?.0["timings"]["failover"]["max_ms"], 2000);
     Ok(())
 }
 
@@ -46,11 +44,7 @@ fn check_ends_with_the_timings_of_the_manual() -> Result<()> {
 fn check_tries_the_folder_the_application_and_the_advertised_name() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let run = |name: &str, more: &[&str], code| {
-        Checked::run(
-            BINARY,
-            &[&["--election=web", &format!("--lock-dir={}/{name}", folder.path().display())], more],
-            code,
-        )
+        Checked::run(&[&["--election=web", &format!("--lock-dir={}/{name}", folder.path().display())], more], code)
     };
     let address = free_loopback_address()?;
     let probe = [&format!("--app-health=tcp://{address}"), "--app-health-interval=1m", "--app-health-timeout=1m"];
@@ -68,7 +62,7 @@ fn check_tries_the_folder_the_application_and_the_advertised_name() -> Result<()
 fn check_takes_the_flags_of_a_sidecar_with_the_same_variables() -> Result<()> {
     let (store, state) = (LockStore::file()?, tempfile::tempdir()?);
     let in_container = |subcommand| {
-        let mut command = Command::new(BINARY);
+        let mut command = Command::new(support::program());
         command
             .env_clear()
             .env("BELLWETHER_ELECTION", "test")
@@ -92,8 +86,8 @@ fn check_takes_the_flags_of_a_sidecar_with_the_same_variables() -> Result<()> {
 fn with_a_command_check_judges_the_settings_as_exec_does() -> Result<()> {
     let store = LockStore::file()?;
     let run = |restart: &str, more: &str, code| {
-        let mut command = Command::new(BINARY);
-        command.env_clear().env("BELLWETHER_RESTART", restart);
+        let mut command = support::bellwether();
+        command.env("BELLWETHER_RESTART", restart);
         command.args(["check", "--election=web"]).args(store.arguments()).args(more.split_whitespace());
         Checked::of(&mut command, code)
     };
@@ -108,11 +102,11 @@ fn with_a_command_check_judges_the_settings_as_exec_does() -> Result<()> {
 #[test]
 fn check_tells_the_address_of_its_own_sidecar_from_that_of_another() -> Result<()> {
     let store = LockStore::file()?;
-    let (sidecar, _) = Sidecar::start_leader(&store.sidecar(BINARY, "one"))?;
+    let (sidecar, _) = Sidecar::start_leader(&store.sidecar("one"))?;
     let addresses = [format!("--http={}", sidecar.http()), format!("--telemetry={}", sidecar.telemetry())];
     let run = |election: &str| {
         let own = ["--election", election, "--identity=one", &addresses[0], &addresses[1]];
-        Checked::run(BINARY, &[&own, &store.arguments()], 0)
+        Checked::run(&[&own, &store.arguments()], 0)
     };
     run("test")?.has("ok", "start", "")?.has("ok", "election", "has a leader")?;
     run("other")?.has("warning", "start", "--http: cannot listen").map(drop)
@@ -138,7 +132,7 @@ fn no_output_shows_the_command_or_the_query_of_a_probe() -> Result<()> {
     for target in &valid {
         let flags =
             ["--app-health", target, "--app-health-start-grace=0s", "--app-health-failures=1", "--log-level=debug"];
-        let sidecar = Sidecar::start(&store.sidecar(BINARY, "one").with(&flags))?;
+        let sidecar = Sidecar::start(&store.sidecar("one").with(&flags))?;
         sidecar.wait_for_log("the application is unhealthy")?;
         assert!(!sidecar.log().concat().contains(SECRET), "{}", sidecar.log_tail());
     }

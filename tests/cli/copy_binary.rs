@@ -13,8 +13,7 @@ use crate::program::say;
 fn every_user_may_run_the_copy_and_it_can_be_replaced_while_it_runs() -> Result<()> {
     let folder = TempDir::new()?;
     let script = r#"umask 077 && "$0" copy-binary . && ./bellwether copy-binary . && ./bellwether --version"#;
-    let output =
-        Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_bellwether")]).current_dir(&folder).output()?;
+    let output = Command::new("sh").args(["-c", script, support::program()]).current_dir(&folder).output()?;
     assert!(output.status.success(), "{output:?}");
     assert_eq!(folder.path().join("bellwether").metadata()?.permissions().mode() & 0o7777, 0o755);
     assert_eq!(fs::read_dir(&folder)?.count(), 1);

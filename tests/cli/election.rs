@@ -8,8 +8,7 @@ use support::{Sidecar, SidecarOptions};
 use crate::program::{CommandOutput, say};
 
 fn sidecar(identity: &str, etcd: &EtcdServer) -> Result<Sidecar> {
-    let binary = env!("CARGO_BIN_EXE_bellwether");
-    Sidecar::start(&SidecarOptions::new(binary, identity, &[etcd.endpoint()]).with(&["--namespace", "default"]))
+    Sidecar::start(&SidecarOptions::new(identity, &[etcd.endpoint()]).with(&["--namespace", "default"]))
 }
 
 fn status(arguments: &[&str]) -> Result<Value> {

@@ -18,7 +18,7 @@ pub fn say(arguments: &[&str]) -> CommandOutput {
 /// Runs it to its end in this environment. Commands that send requests wait for a minute, because an answer on a busy
 /// machine may take longer than their default.
 pub fn run_with(arguments: &[&str], environment: &[(&str, &str)]) -> CommandOutput {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut command = Command::new(support::program());
     command.args(arguments).env_clear().stdin(Stdio::null());
     if matches!(arguments, ["probe" | "resign" | "status", ..]) && !arguments.contains(&"--help") {
         command.env("BELLWETHER_TIMEOUT", "60s");

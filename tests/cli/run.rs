@@ -17,18 +17,17 @@ use tempfile::TempDir;
 
 use crate::program::{CommandOutput, say};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-
 /// A sidecar without an etcd: no process listens at its endpoint.
 fn options() -> Result<SidecarOptions> {
-    Ok(SidecarOptions::new(BINARY, "web-0", &[format!("http://{}", free_loopback_address()?)]))
+    Ok(SidecarOptions::new("web-0", &[format!("http://{}", free_loopback_address()?)]))
 }
 
 /// Starts one by a shell, with these words at the end of its command line.
 fn start_in_shell(words: &str) -> Result<Sidecar> {
     let folder = TempDir::new()?;
     let binary = folder.path().join("start");
-    write_program(&binary, &format!("#!/bin/bash\nexec {BINARY} \"$@\" {words}\n"))?;
+    let tested = support::program();
+    write_program(&binary, &format!("#!/bin/bash\nexec {tested} \"$@\" {words}\n"))?;
     Sidecar::start(&SidecarOptions { binary, ..options()? })
 }
 
@@ -64,8 +63,9 @@ fn full_pipe(path: &Path) -> Result<File> {
 
 fn start_leader_writing_to(pipe: &Path, locks: &Path) -> Result<Sidecar> {
     let binary = locks.join("start");
-    write_program(&binary, &format!("#!/bin/bash\nexec {BINARY} \"$@\" &>{}\n", pipe.display()))?;
-    let options = SidecarOptions::new(binary, "web-0", &[]).with(&["--lock", "file", "--lock-dir"]);
+    let tested = support::program();
+    write_program(&binary, &format!("#!/bin/bash\nexec {tested} \"$@\" &>{}\n", pipe.display()))?;
+    let options = SidecarOptions::of(binary, "web-0", &[]).with(&["--lock", "file", "--lock-dir"]);
     Ok(Sidecar::start_leader(&options.with(&[&locks.display().to_string()]))?.0)
 }
 

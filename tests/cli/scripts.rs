@@ -50,7 +50,7 @@ fn a_script_is_refused_only_if_it_cannot_start() -> Result<()> {
         assert_eq!(run("/usr/bin/env", &[])?.status.success(), refusal.is_empty(), "{name} without bellwether");
         let locks = folder.path().join("locks").display().to_string();
         let once = ["once", &name, "--every", "1h", "--election", "test", "--lock", "file", "--lock-dir", &locks, "--"];
-        let output = run(env!("CARGO_BIN_EXE_bellwether"), &once)?;
+        let output = run(support::program(), &once)?;
         let said = String::from_utf8_lossy(&output.stderr);
         if output.status.code() != Some(if refusal.is_empty() { 0 } else { 126 }) || !said.contains(refusal) {
             wrong.push(format!("{name}: {}: {said}", output.status));

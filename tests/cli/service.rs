@@ -10,7 +10,7 @@ const UNIT: &str = include_str!("../../packaging/systemd/bellwether.service");
 fn a_queue_starts_in_the_environment_of_the_unit_and_saves_no_state() -> Result<()> {
     let runtime = TempDir::new()?;
     let folder = runtime.path().to_string_lossy();
-    let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), "web-0", &["http://127.0.0.1:1".into()]);
+    let mut options = SidecarOptions::new("web-0", &["http://127.0.0.1:1".into()]);
     for (name, value) in UNIT.lines().filter_map(|line| line.strip_prefix("Environment=")?.split_once('=')) {
         options = options.with_env(name, &value.replace("%t", &folder).replace("%S", &folder));
     }

@@ -9,13 +9,13 @@ use nix::sys::signal::Signal;
 use crate::application::Application;
 use crate::jvm::java;
 use crate::program::RARELY;
-use crate::runner::{Runner, build_go, in_parallel, with_installed};
+use crate::runner::{Runner, build_go, with_installed};
 use crate::step::Timing;
 use crate::step::Worker::{A, B};
 
 fn in_each_language(example: &str, test: impl Fn(&mut Application, Runner) -> Result<()> + Sync) -> Result<()> {
     with_installed(&[Runner::Threads, Runner::Node, Runner::Go, Runner::Java], |runners| {
-        in_parallel(runners, |&runner| {
+        support::each(runners, |&runner| {
             Application::test(example, Timing::Long, |application| test(application, runner)).context(runner)
         })
     })
@@ -107,7 +107,6 @@ mod rust {
     use std::path::Path;
 
     use super::*;
-    use crate::BINARY;
 
     /// A piece takes half a second. So work that gets this far has outlasted a response of [`Timing::Short`].
     const RENEWED: u64 = 6;
@@ -134,7 +133,7 @@ mod rust {
 
     #[test]
     fn the_work_stops_before_another_replica_takes_over_from_a_frozen_sidecar() -> Result<()> {
-        let example = Path::new(BINARY).with_file_name("examples/leader");
+        let example = Path::new(support::program()).with_file_name("examples/leader");
         ensure!(example.exists(), "{} is missing: scripts/test.sh builds it", example.display());
         Application::test("leader", Timing::Short, |application| {
             application.replicas.name_a_proxy()?;

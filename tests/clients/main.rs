@@ -23,4 +23,3 @@ mod soak {
 }
 
 const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");

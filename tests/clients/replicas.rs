@@ -14,7 +14,6 @@ use support::sidecar::LockStore;
 use support::{Proxy, Sidecar, SidecarOptions, released};
 use tempfile::TempDir;
 
-use crate::BINARY;
 use crate::step::{Timing, Worker};
 
 /// The trials of a test share one etcd, so each needs an election of its own.
@@ -54,8 +53,8 @@ impl Replicas {
             election: format!("test-{}", ELECTIONS.fetch_add(1, Ordering::Relaxed)),
             flags,
             address: Address::Port,
-            binary: BINARY.into(),
-            group: SidecarGroup::new(BINARY, Vec::new(), &[&["--log-format=text"]]).polled(None),
+            binary: support::program().into(),
+            group: SidecarGroup::new(&[], &[&["--log-format=text"]]).polled(None),
             etcd,
             file: LockStore::file()?,
             sockets: TempDir::new()?,

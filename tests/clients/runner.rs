@@ -1,11 +1,11 @@
 //! The languages that run the tests, and how their programs are built and started.
 
+use std::env;
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
-use std::{env, thread};
 
 use anyhow::{Result, anyhow, ensure};
 use strum::Display;
@@ -137,15 +137,4 @@ pub fn with_installed(wanted: &[Runner], test: impl FnOnce(&[Runner]) -> Result<
         return Ok(());
     }
     skip(&format!("not installed: {}", missing.iter().map(Runner::to_string).collect::<Vec<_>>().join(", ")))
-}
-
-/// Runs the test for all cases at once. The error has all failures.
-pub fn in_parallel<T: Sync>(cases: &[T], test: impl Fn(&T) -> Result<()> + Sync) -> Result<()> {
-    let failures: Vec<_> = thread::scope(|scope| {
-        let threads: Vec<_> = cases.iter().map(|case| scope.spawn(|| test(case))).collect();
-        let results = threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| Err(anyhow!("a panic"))));
-        results.filter_map(Result::err).map(|error| format!("{error:#}")).collect()
-    });
-    ensure!(failures.is_empty(), "{} of {} have failed:\n\n{}", failures.len(), cases.len(), failures.join("\n\n"));
-    Ok(())
 }

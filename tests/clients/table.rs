@@ -10,7 +10,7 @@
 use anyhow::{Context as _, Result, ensure};
 
 use crate::double::WITH_THE_DOUBLE;
-use crate::runner::{Runner, in_parallel, with_installed};
+use crate::runner::{Runner, with_installed};
 use crate::step::Kind::{Leadership, Lock, Once, Shards};
 use crate::step::Step::{self, *};
 use crate::step::Timing::{Default, Long, Short};
@@ -312,7 +312,7 @@ fn work_that_goes_on_after_a_stop_learns_what_to_check_besides_valid() -> Result
     with_installed(&[Runner::Node, Runner::Go], |runners| {
         let settings = [(Leadership, None), (Lock, None), (Once, None), (Leadership, Some(Double))];
         let trials: Vec<_> = runners.iter().flat_map(|&runner| settings.map(|it| (runner, it))).collect();
-        in_parallel(&trials, |&(runner, (kind, double))| {
+        support::each(&trials, |&(runner, (kind, double))| {
             let warned = WarnedOnce(A, if runner == Runner::Go { "ctx.Err()" } else { "hold.signal.aborted" });
             let steps = [Works(A), IgnoreSignal(A), Cancel(A), Told(A), warned, HeedSignal(A), Cancelled(A)];
             let steps = [double.as_slice(), &steps].concat();
@@ -326,7 +326,7 @@ fn work_that_goes_on_after_a_stop_learns_what_to_check_besides_valid() -> Result
 fn control_the_audit_finds_the_two_leaders_of_two_elections() -> Result<()> {
     const STEPS: [Step; 4] = [Works(A), OtherElection, Works(RivalB), IsValid(A)];
     with_installed(&Runner::ALL, |runners| {
-        in_parallel(runners, |&runner| {
+        support::each(runners, |&runner| {
             let mut trial = Trial::new(runner, Leadership, Long, None)?;
             trial.take(&STEPS)?;
             let found = trial.audit().err().map(|error| format!("{error:#}"));

@@ -17,7 +17,7 @@ use crate::REPOSITORY;
 use crate::actor::{Actor, Event, now};
 use crate::audit::audit;
 use crate::replicas::{Address, Replicas};
-use crate::runner::{Runner, in_parallel, with_installed};
+use crate::runner::{Runner, with_installed};
 use crate::step::{Kind, Step, Timing, Worker};
 
 /// How long a worker is watched for what it must not do. A shorter time could only make a test pass wrongly.
@@ -66,7 +66,7 @@ pub fn play(scenario: &str, rows: &[Row], version: Version) -> Result<()> {
     with_installed(&Runner::ALL, |runners| {
         let mut trials: Vec<_> = cases.iter().flat_map(|case| runners.iter().map(move |&it| (case, it))).collect();
         trials.retain(|((kind, _, steps), runner)| runner.plays(*kind, steps));
-        in_parallel(&trials, |&((kind, timing, steps), runner)| {
+        support::each(&trials, |&((kind, timing, steps), runner)| {
             let trial = || Trial::new(runner, *kind, *timing, etcd)?.judge(steps);
             until_judged_blocking(trial).with_context(|| format!("{runner}, {kind}, {scenario}, {steps:?}"))
         })

@@ -1,8 +1,7 @@
 //! The whole program as a client of etcd.
 
-use std::path::PathBuf;
+use std::fs;
 use std::process::{Command, Stdio};
-use std::{env, fs};
 
 use anyhow::{Result, ensure};
 use support::etcd::{ClientTls, EtcdCluster, EtcdOptions};
@@ -14,11 +13,6 @@ use crate::harness::{metrics_of, sum};
 pub struct Program {
     pub endpoints: Vec<String>,
     credentials: Vec<String>,
-}
-
-/// `BELLWETHER_BIN` names another build, to compare figures.
-fn binary() -> PathBuf {
-    env::var_os("BELLWETHER_BIN").map_or_else(|| env!("CARGO_BIN_EXE_bellwether").into(), PathBuf::from)
 }
 
 impl Program {
@@ -41,10 +35,7 @@ impl Program {
     }
 
     pub fn sidecar(&self, identity: &str) -> SidecarOptions {
-        SidecarOptions {
-            arguments: self.credentials.clone(),
-            ..SidecarOptions::new(binary(), identity, &self.endpoints)
-        }
+        SidecarOptions { arguments: self.credentials.clone(), ..SidecarOptions::new(identity, &self.endpoints) }
     }
 
     pub fn start(&self, subcommand: &str, arguments: &[&str]) -> Result<Process> {
@@ -52,8 +43,7 @@ impl Program {
     }
 
     fn command(&self, subcommand: &str, arguments: &[&str]) -> Command {
-        let mut command = Command::new(binary());
-        command.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
+        let mut command = support::bellwether();
         command.args([subcommand, "--etcd-endpoints", &self.endpoints.join(",")]);
         command.args(&self.credentials).args(arguments).stdin(Stdio::null());
         command

@@ -13,7 +13,7 @@ async fn a_lock_is_not_refused_for_good_while_the_password_file_is_behind() -> R
     etcd.enable_auth().await?;
     let file = etcd.path("password");
     fs::write(&file, "first password")?;
-    let options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), "a", &[etcd.endpoint()]);
+    let options = SidecarOptions::new("a", &[etcd.endpoint()]);
     let sidecar =
         Sidecar::start(&options.with(&["--etcd-user", "bellwether", "--etcd-password-file", &file.to_string_lossy()]))?;
     let take = |name: &str| sidecar.request("POST", &format!("/locks/{name}?owner=a"), &[]);

@@ -8,12 +8,12 @@ use support::etcd::EtcdServer;
 use support::group::{LeadingAnswer, SidecarGroup};
 use support::{HttpClient, Moment, PATIENCE, wait_until};
 
-use crate::fixture::{BINARY, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 
 /// One leader whose answers are valid for as long as it may lead.
 async fn a_leader(arguments: &[&str]) -> Result<(EtcdServer, SidecarGroup, LeadingAnswer)> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[arguments, &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[arguments, &VALID_UNTIL_LEASE_END]);
     group.join("only")?;
     let lead = group.wait_for_lead_of("only", Moment::now())?;
     Ok((etcd, group, lead))
@@ -39,7 +39,7 @@ async fn when_etcd_dies_the_leader_stops_when_the_reconnect_window_ends_and_resu
 #[tokio::test]
 async fn while_etcd_is_frozen_the_leader_stops_by_until_and_somebody_leads_after_the_thaw() -> Result<()> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
     group.join("one")?;
     group.join("two")?;
     let old = group.elect("one")?;
@@ -83,7 +83,7 @@ async fn a_sidecar_that_starts_before_etcd_is_ready_and_alive_and_leads_when_etc
     let mut etcd = one_member().await?;
     etcd.kill();
     let begin = Moment::now();
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--lease-ttl", "2s"]]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&["--lease-ttl", "2s"]]);
     let options = group.options("early");
     group.join_as("early", &options)?;
     group.wait_for("early", |status, body| status == 503 && body["etcd"] == "unreachable")?;

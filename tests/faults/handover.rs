@@ -11,7 +11,7 @@ use support::Moment;
 use support::etcd::security::LOCK_KEY;
 use support::group::{NEVER_EXPIRES, SidecarGroup};
 
-use crate::fixture::{BINARY, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 
 /// The polling interval of a test with many sidecars. That test measures nothing to the millisecond.
 const RARELY: Duration = Duration::from_millis(20);
@@ -21,8 +21,8 @@ const RARELY: Duration = Duration::from_millis(20);
 #[tokio::test]
 async fn the_last_of_a_long_line_names_each_new_leader_and_leads_when_everybody_before_it_has_gone() -> Result<()> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "0s"]])
-        .polled_every(RARELY);
+    let mut group =
+        SidecarGroup::new(&etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "0s"]]).polled_every(RARELY);
     let before: Vec<String> = (0..=FRONT_SIZE).map(|place| format!("web-{place}")).collect();
     for name in &before {
         group.join(name)?;
@@ -54,7 +54,7 @@ mod quick {
     #[tokio::test]
     async fn on_sigterm_the_leader_exits_0_and_another_leads_when_the_last_answer_has_expired() -> Result<()> {
         let etcd = one_member().await?;
-        let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES]);
+        let mut group = SidecarGroup::new(&etcd.endpoints(), &[&NEVER_EXPIRES]);
         for name in ["old", "heir", "last"] {
             group.join(name)?;
         }
@@ -77,7 +77,7 @@ mod quick {
     #[tokio::test]
     async fn after_kill_9_another_leads_once_the_lease_has_expired_and_not_before_the_last_answer_has() -> Result<()> {
         let etcd = one_member().await?;
-        let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
+        let mut group = SidecarGroup::new(&etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
         group.join("old")?;
         group.join("heir")?;
         let old = group.elect("old")?;

@@ -6,12 +6,9 @@
 
 mod bounds;
 mod circumstances;
-mod deputy;
 mod etcd_gone;
 mod fixture;
 mod handover;
-mod load;
-mod locks;
 mod members;
 mod mixed;
 mod moves;
@@ -22,7 +19,6 @@ mod resignation;
 mod resume;
 mod rollout;
 mod secured;
-mod shards;
 mod stale_reads;
 mod store;
 mod thaw;

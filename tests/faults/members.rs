@@ -6,14 +6,14 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::Moment;
 use support::etcd::EtcdCluster;
-use support::group::SidecarGroup;
+use support::group::{STEADY, SidecarGroup};
 
-use crate::fixture::{BINARY, STEADY, VALID_UNTIL_LEASE_END, three_members};
+use crate::fixture::VALID_UNTIL_LEASE_END;
 
 #[tokio::test]
 async fn the_term_goes_on_while_each_member_is_killed_and_defragmented_and_one_is_replaced() -> Result<()> {
-    let mut etcd = EtcdCluster::start(three_members()).await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&STEADY, &VALID_UNTIL_LEASE_END]);
+    let mut etcd = EtcdCluster::start(support::etcd::EtcdOptions::three_members()).await?;
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&STEADY, &VALID_UNTIL_LEASE_END]);
     group.join("leader")?;
     group.join("standby")?;
     let lead = group.wait_for_lead_of("leader", Moment::now())?;
@@ -37,13 +37,12 @@ async fn the_term_goes_on_while_each_member_is_killed_and_defragmented_and_one_i
 
 #[tokio::test]
 async fn with_one_of_three_endpoints_black_holed_from_the_start_a_leader_is_elected_and_stays() -> Result<()> {
-    let etcd = EtcdCluster::start(three_members()).await?;
+    let etcd = EtcdCluster::start(support::etcd::EtcdOptions::three_members()).await?;
     // The kernel accepts connections, but no process answers.
     let silent = TcpListener::bind("127.0.0.1:0")?;
     let mut endpoints = etcd.endpoints();
     endpoints[0] = format!("http://{}", silent.local_addr()?);
-    let mut group =
-        SidecarGroup::new(BINARY, endpoints, &[&STEADY, &["--attempt-timeout", "1s", "--answer-validity", "0s"]]);
+    let mut group = SidecarGroup::new(&endpoints, &[&STEADY, &["--attempt-timeout", "1s", "--answer-validity", "0s"]]);
     group.join("leader")?;
     let lead = group.wait_for_lead_since(Moment::now())?;
     group.join("standby")?;

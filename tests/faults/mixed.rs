@@ -7,11 +7,9 @@ mod soak {
     use anyhow::Result;
     use support::rig::Plan;
 
-    use crate::fixture::BINARY;
-
     #[test]
     fn whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again() -> Result<()> {
-        crate::load::play(&Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?)
+        support::rig::play(&Plan::of_make_faults(env!("CARGO_MANIFEST_DIR"))?)
     }
 }
 
@@ -30,9 +28,7 @@ mod slow {
     use support::rig::stores::etcd::{Etcd, Hosts};
     use support::rig::{Plan, Rig, block_on};
     use support::sidecar::Lock;
-    use support::{DiskStall, PATIENCE, figure, skip};
-
-    use crate::fixture::{BINARY, in_parallel};
+    use support::{DiskStall, PATIENCE, figure, in_parallel, skip};
 
     /// The member whose disk stalls. Sidecars with proxies reach only this member, and the others reach all members
     /// except this one.
@@ -57,7 +53,7 @@ mod slow {
             return skip("this etcd renews no lease on a stalled leader: ETCD=etcd is Debian's, which may");
         }
         // No bound is judged here. With bounds, the rig waits until the cluster is calm.
-        let plan = Plan { sabotage: Some("no-confirm"), has_bounds: true, ..Plan::new(BINARY, Lock::Etcd)? };
+        let plan = Plan { sabotage: Some("no-confirm"), has_bounds: true, ..Plan::new(Lock::Etcd)? };
         let mut rig = Rig::start(&plan, 0, etcd)?;
         let stalled = rig.scenario.cluster.host(STALLED).context("every member has a host")?;
         for candidate in rig.candidates.iter() {
@@ -96,6 +92,6 @@ mod slow {
     #[test]
     fn control_without_the_confirming_read_the_judgement_finds_two_leaders() -> Result<()> {
         // The rig blocks, so it needs a thread outside the runtime.
-        inside(async || in_parallel(1, |_| stall_below_the_leader()).map(drop))
+        inside(async || in_parallel(0..1, |_| stall_below_the_leader()).map(drop))
     }
 }

@@ -2,10 +2,10 @@
 
 use anyhow::{Result, ensure};
 use support::etcd::EtcdServer;
-use support::group::SidecarGroup;
+use support::group::{STEADY, SidecarGroup};
 use support::{Moment, Proxy};
 
-use crate::fixture::{BINARY, STEADY, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 
 /// A proxy in front of one etcd, and its URL.
 pub fn proxy_to(etcd: &EtcdServer) -> Result<(Proxy, Vec<String>)> {
@@ -18,7 +18,7 @@ pub fn proxy_to(etcd: &EtcdServer) -> Result<(Proxy, Vec<String>)> {
 async fn a_leader_in_a_black_hole_stops_before_another_leads() -> Result<()> {
     let etcd = one_member().await?;
     let (proxy, through_proxy) = proxy_to(&etcd)?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
     group.join_through("cut off", &through_proxy)?;
     group.join("heir")?;
     let old = group.elect("cut off")?;
@@ -38,7 +38,7 @@ async fn a_leader_in_a_black_hole_stops_before_another_leads() -> Result<()> {
 async fn a_leader_goes_on_in_its_term_when_its_connections_are_reset_once() -> Result<()> {
     let etcd = one_member().await?;
     let (proxy, through_proxy) = proxy_to(&etcd)?;
-    let mut group = SidecarGroup::new(BINARY, through_proxy, &[&STEADY, &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&through_proxy, &[&STEADY, &VALID_UNTIL_LEASE_END]);
     group.join("only")?;
     let lead = group.wait_for_lead_of("only", Moment::now())?;
     for _ in 0..3 {

@@ -4,12 +4,12 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer, etcd_binary};
-use support::group::SidecarGroup;
+use support::group::{STEADY, SidecarGroup};
 use support::ports::free_loopback_address;
 use support::process::Process;
 use support::{Moment, wait_for};
 
-use crate::fixture::{BINARY, STEADY, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 
 /// Starts a real grpc-proxy in front of an etcd. Also returns its client URL.
 fn grpc_proxy(etcd: &EtcdServer) -> Result<(Process, String)> {
@@ -30,7 +30,7 @@ async fn behind_grpc_proxy_nobody_leads_and_the_reason_names_it() -> Result<()> 
     let etcd = one_member().await?;
     let (_proxy, url) = grpc_proxy(&etcd)?;
     let begin = Moment::now();
-    let mut group = SidecarGroup::new(BINARY, vec![url.clone()], &[&["--lease-ttl", "2s"]]);
+    let mut group = SidecarGroup::new(std::slice::from_ref(&url), &[&["--lease-ttl", "2s"]]);
     group.join_as("behind", &group.options("behind"))?;
     group.wait_for_log("behind", "this is etcd grpc-proxy")?;
     let status = group.sidecar("behind")?.status()?;
@@ -51,7 +51,7 @@ async fn a_learner_in_the_list_is_asked_nothing_but_what_it_is() -> Result<()> {
     wait_for("the learner listens", || Ok(std::net::TcpStream::connect(&address).is_ok()))?;
     // After an attempt that times out on a busy machine, the log would name the learner again.
     let patient = ["--attempt-timeout", "10s"];
-    let mut group = SidecarGroup::new(BINARY, vec![etcd.endpoint(learner), etcd.endpoint(0)], &[&STEADY, &patient]);
+    let mut group = SidecarGroup::new(&[etcd.endpoint(learner), etcd.endpoint(0)], &[&STEADY, &patient]);
     group.join("one")?;
     group.wait_for_lead_since(Moment::now())?;
     let one = &*group.sidecar("one")?;
@@ -69,7 +69,7 @@ async fn a_learner_in_the_list_is_asked_nothing_but_what_it_is() -> Result<()> {
 #[tokio::test]
 async fn with_the_corrupt_alarm_a_standby_says_why_a_dead_leaders_lock_stays() -> Result<()> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
     group.join("leader")?;
     group.join("standby")?;
     let lead = group.elect("leader")?;

@@ -6,11 +6,11 @@ use anyhow::{Result, ensure};
 use etcd_client::DeleteOptions;
 use support::etcd::EtcdServer;
 use support::etcd::security::LOCK_KEY;
-use support::group::{LeadingAnswer, NEVER_EXPIRES, SidecarGroup};
+use support::group::{LeadingAnswer, NEVER_EXPIRES, STEADY, SidecarGroup};
 use support::{Moment, wait_for};
 use tempfile::TempDir;
 
-use crate::fixture::{BINARY, STEADY, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 use crate::network::proxy_to;
 
 /// For tests in which the next leader waits for a whole lease.
@@ -19,7 +19,7 @@ const SHORT_LEASE: [&str; 2] = ["--lease-ttl", "3s"];
 /// The next renewal is minutes away. So only the watch can tell the leader, and only the leader can let the heir in.
 async fn leader_and_heir() -> Result<(EtcdServer, SidecarGroup, LeadingAnswer)> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&NEVER_EXPIRES]);
     group.join("old")?;
     group.join("heir")?;
     let old = group.wait_for_lead_of("old", Moment::now())?;
@@ -58,7 +58,7 @@ enum Deletion {
 async fn the_heir_waits_for_a_leader_that_is_cut_off(deletion: Deletion) -> Result<()> {
     let etcd = one_member().await?;
     let (proxy, through_proxy) = proxy_to(&etcd)?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&SHORT_LEASE, &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&SHORT_LEASE, &VALID_UNTIL_LEASE_END]);
     group.join_through("cut off", &through_proxy)?;
     if deletion != Deletion::LockKeyBeforeTheHeirStarts {
         group.join("heir")?;
@@ -96,7 +96,7 @@ async fn when_the_lock_key_is_deleted_the_next_command_starts_after_the_last_one
     let book = folder.path().join("terms");
     let script = format!("trap '' TERM; while echo $BELLWETHER_TERM >>'{}'; do sleep 0.02; done", book.display());
     let flags = ["--answer-validity", "0s", "--stop-timeout", "900ms"];
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES, &flags]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&NEVER_EXPIRES, &flags]);
     for name in ["old", "heir"] {
         group.join_as(name, &group.options(name).executing(&["/bin/sh", "-c", &script]))?;
         group.sidecar(name)?.wait_until_in_line()?;
@@ -118,7 +118,7 @@ async fn a_lock_key_without_a_lease_blocks_everybody_loudly_until_it_is_deleted(
     let etcd = one_member().await?;
     etcd.put(LOCK_KEY, "left-behind", 0).await?;
     let begin = Moment::now();
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&STEADY]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&STEADY]);
     for name in ["one", "two"] {
         group.join(name)?;
         group.wait_for_log(name, &format!("etcdctl del {LOCK_KEY}"))?;
@@ -137,7 +137,7 @@ async fn a_lock_key_without_a_lease_blocks_everybody_loudly_until_it_is_deleted(
 #[tokio::test]
 async fn a_second_sidecar_of_one_identity_is_refused_loudly_and_takes_over_when_the_first_is_gone() -> Result<()> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&SHORT_LEASE, &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&SHORT_LEASE, &VALID_UNTIL_LEASE_END]);
     group.join("twin")?;
     let first = group.wait_for_lead_of("twin", Moment::now())?;
     let same = group.options("twin");

@@ -11,7 +11,6 @@ use support::sidecar::LockStore;
 use support::{Moment, PATIENCE, PollerOptions, wait_for};
 
 use crate::circumstances::circumstances;
-use crate::fixture::BINARY;
 
 pub const SHORT: &str = "/leader?valid_for=100ms";
 pub const PLAIN: &str = "/leader";
@@ -34,7 +33,7 @@ pub struct Resignation {
 pub fn resign(store: &LockStore, flags: &[&str], target: &'static str, count: u32) -> Result<Vec<Resignation>> {
     let trial = |number| {
         // Each trial has an election of its own: a candidate that has led takes up to a lease to be in line again.
-        let group = SidecarGroup::new(BINARY, Vec::new(), &[&store.arguments(), &NEVER_EXPIRES, flags]);
+        let group = SidecarGroup::new(&[], &[&store.arguments(), &NEVER_EXPIRES, flags]);
         // The wait depends on the age of the last answer. So the trials resign at different times of the interval.
         resign_once(group.in_election(&format!("trial-{number}")), target, INTERVAL * number / count)
     };
@@ -57,7 +56,7 @@ fn resign_once(group: SidecarGroup, target: &'static str, delay: Duration) -> Re
     old_application.catch_up(Moment::now())?;
     thread::sleep(delay);
     let (asked, api) = (Moment::now(), group.sidecar("old")?.http().to_string());
-    let mut command = Command::new(BINARY);
+    let mut command = Command::new(support::program());
     let resigned = command.args(["resign", "--timeout", "90s", "--api", &api]).output()?;
     ensure!(resigned.status.success(), "{resigned:?}");
     let next = group.wait_for_next_term(&old)?;

@@ -7,7 +7,7 @@ use support::group::{NEVER_EXPIRES, SidecarGroup};
 use support::judged::{Trial, until_judged};
 use support::{Audit, Moment, SidecarOptions};
 
-use crate::fixture::{BINARY, one_member};
+use crate::fixture::one_member;
 
 /// The order in which the pods are replaced, and in which they have registered. So the next leader is the next pod to
 /// be replaced.
@@ -17,7 +17,7 @@ const PODS: [&str; 3] = ["web-2", "web-1", "web-0"];
 /// `after`.
 async fn update(before: impl Fn(SidecarOptions) -> SidecarOptions, after: &[&str]) -> Result<Audit> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "100ms"]]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "100ms"]]);
     let in_line = |group: &SidecarGroup, name: &str| {
         group.wait_for(name, |_, body| body["state"] == "standby" || body["state"] == "leading").map(drop)
     };

@@ -7,10 +7,8 @@ use nix::sys::signal::Signal;
 use support::certificates::Authority;
 use support::etcd::security::{SIDECAR, Security, authority, renew_the_clients, renew_the_servers};
 use support::etcd::{EtcdOptions, EtcdServer};
-use support::group::{LeadingAnswer, SidecarGroup};
+use support::group::{LeadingAnswer, STEADY, SidecarGroup};
 use support::{Moment, Proxy};
-
-use crate::fixture::{BINARY, STEADY};
 
 /// The sidecars, in the order of joining.
 const NAMES: [&str; 2] = ["leader", "standby"];
@@ -31,7 +29,7 @@ impl SecuredElection {
         let credentials: Vec<&str> = credentials.iter().map(String::as_str).collect();
         let proxy = Proxy::start(etcd.client_address(0).parse()?)?;
         let endpoints = vec![format!("https://{}", proxy.address())];
-        let mut group = SidecarGroup::new(BINARY, endpoints, &[&STEADY, &["--answer-validity", "0s"], &credentials]);
+        let mut group = SidecarGroup::new(&endpoints, &[&STEADY, &["--answer-validity", "0s"], &credentials]);
         for name in NAMES {
             group.join(name)?;
         }

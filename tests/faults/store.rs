@@ -7,10 +7,10 @@ use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use support::etcd::security::LOCK_KEY;
 use support::etcd::{EtcdOptions, EtcdServer};
-use support::group::SidecarGroup;
+use support::group::{STEADY, SidecarGroup};
 use support::{Moment, PATIENCE, Wait, wait_until};
 
-use crate::fixture::{BINARY, STEADY, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 use crate::network::proxy_to;
 
 /// How long the test waits for a refused endpoint to be used again. Every 30 s the sidecar checks which cluster such an
@@ -26,7 +26,7 @@ fn with_own_id() -> EtcdOptions {
 async fn an_address_that_led_to_another_cluster_is_believed_again_when_it_leads_home() -> Result<()> {
     let (home, stranger) = (EtcdServer::start_with(with_own_id()).await?, EtcdServer::start_with(with_own_id()).await?);
     let (address, through_it) = proxy_to(&home)?;
-    let mut group = SidecarGroup::new(BINARY, through_it, &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&through_it, &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
     group.join("only")?;
     let old = group.wait_for_lead_since(Moment::now())?;
     address.retarget(stranger.client_address(0).parse()?);
@@ -53,7 +53,7 @@ async fn after_the_store_was_wiped_nobody_leads_until_restarted_with_a_higher_ep
     }
     // A busy machine does not outlast this lease.
     let timings = ["--lease-ttl", "8s", "--keepalive-interval", "500ms"];
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&timings]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&timings]);
     group.join("one")?;
     group.join("two")?;
     let old = group.wait_for_lead_of("one", Moment::now())?;
@@ -96,7 +96,7 @@ async fn after_the_store_was_wiped_nobody_leads_until_restarted_with_a_higher_ep
 #[tokio::test]
 async fn when_etcd_is_out_of_space_the_leader_stays_and_the_next_one_leads_once_there_is_space_again() -> Result<()> {
     let etcd = EtcdServer::start_with(EtcdOptions { quota_bytes: Some(4 << 20), ..EtcdOptions::fast() }).await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&STEADY, &["--answer-validity", "0s"]]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&STEADY, &["--answer-validity", "0s"]]);
     group.join("leader")?;
     group.join("standby")?;
     let lead = group.wait_for_lead_of("leader", Moment::now())?;
@@ -117,7 +117,7 @@ async fn when_etcd_is_out_of_space_the_leader_stays_and_the_next_one_leads_once_
 #[tokio::test]
 async fn a_queue_gives_way_to_a_single_key_of_the_same_name_without_two_leaders() -> Result<()> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&STEADY, &["--answer-validity", "100ms"]]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&STEADY, &["--answer-validity", "100ms"]]);
     group.join_as("queue", &group.options("queue").with(&["--lock", "queue"]))?;
     let first = group.wait_for_lead_of("queue", Moment::now())?;
     group.join("key")?;

@@ -10,9 +10,9 @@ use anyhow::{Result, ensure};
 use support::amount::trials;
 use support::etcd::EtcdServer;
 use support::group::{LeadingAnswer, SidecarGroup};
-use support::{Moment, PATIENCE, Poller, PollerOptions, Sample, figure, wait_until};
+use support::{Moment, PATIENCE, Poller, PollerOptions, Sample, figure, in_parallel, wait_until};
 
-use crate::fixture::{BINARY, VALID_UNTIL_LEASE_END, in_parallel, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 
 /// The shortest lease that is allowed.
 const TTL: Duration = Duration::from_secs(2);
@@ -115,7 +115,7 @@ fn one_election(
     sabotage: Option<&'static str>,
     enough: &AtomicBool,
 ) -> Result<FreezeResults> {
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
     group = group.in_election(&format!("thaw-{number}")).without(sabotage);
     for name in ["one", "two"] {
         group.join_as(name, &group.options(name))?;
@@ -150,7 +150,7 @@ fn freezes(etcd: &EtcdServer, trials: usize, sabotage: Option<&'static str>) -> 
     let enough = AtomicBool::new(false);
     let each = trials.div_ceil(ELECTIONS);
     let mut total = FreezeResults::default();
-    for tally in in_parallel(ELECTIONS, |number| one_election(etcd, number, each, sabotage, &enough))? {
+    for tally in in_parallel(0..ELECTIONS, |number| one_election(etcd, number, each, sabotage, &enough))? {
         total.add(tally);
     }
     Ok(total)

@@ -9,7 +9,7 @@ use support::etcd::EtcdServer;
 use support::group::SidecarGroup;
 use support::{Moment, wait_until};
 
-use crate::fixture::{BINARY, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 
 const NAMES: [&str; 6] = ["one", "two", "three", "four", "five", "six"];
 /// An attempt has more time than by default. Otherwise the sidecars would give up on an etcd that is busy, and use the other
@@ -22,7 +22,7 @@ async fn scene(sabotage: Option<&'static str>) -> Result<(EtcdServer, EtcdServer
     let (one, other) = (one_member().await?, one_member().await?);
     ensure!(cluster_id(&one).await? == cluster_id(&other).await?, "the two clusters must have the same id");
     let endpoints = [one.endpoints(), other.endpoints()].concat();
-    let mut group = SidecarGroup::new(BINARY, endpoints, &[&TTL, &VALID_UNTIL_LEASE_END]).without(sabotage);
+    let mut group = SidecarGroup::new(&endpoints, &[&TTL, &VALID_UNTIL_LEASE_END]).without(sabotage);
     for name in NAMES {
         group.join_as(name, &group.options(name))?;
     }

@@ -1,10 +1,10 @@
 //! The wall clock of the leader is set forward and back, while its boot clock runs normally.
 
 use anyhow::{Result, ensure};
-use support::group::SidecarGroup;
+use support::group::{STEADY, SidecarGroup};
 use support::{Moment, WallClock};
 
-use crate::fixture::{BINARY, STEADY, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 
 /// An hour, in milliseconds: far beyond any margin.
 const HOUR: i64 = 3_600_000;
@@ -15,7 +15,7 @@ const WITHIN_MARGIN: i64 = 60_000;
 async fn a_leader_whose_wall_clock_is_set_forward_stops_until_it_has_renewed_and_back_changes_nothing() -> Result<()> {
     let etcd = one_member().await?;
     let clock = WallClock::new()?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&STEADY, &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&STEADY, &VALID_UNTIL_LEASE_END]);
     let options = clock.give_to(group.options("only"));
     group.join_as("only", &options)?;
     let lead = group.wait_for_lead_of("only", Moment::now())?;

@@ -7,7 +7,6 @@ use anyhow::Result;
 use support::SidecarOptions;
 use tempfile::TempDir;
 
-pub const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 /// A lease that no test waits for.
 pub const LONG_LEASE: [&str; 2] = ["--lease-ttl", "1h"];
 
@@ -28,7 +27,7 @@ impl Election {
     }
 
     pub fn candidate(&self, identity: &str) -> SidecarOptions {
-        sidecar(PROGRAM, identity).with(&["--lock-dir", &self.path("locks")])
+        sidecar(support::program(), identity).with(&["--lock-dir", &self.path("locks")])
     }
 
     /// The names of the files in the folder of the lock.
@@ -39,7 +38,7 @@ impl Election {
 
 /// The namespace is given, because the tests may run in a pod.
 pub fn sidecar(program: impl AsRef<Path>, identity: &str) -> SidecarOptions {
-    SidecarOptions::new(program, identity, &[]).with(&["--lock", "file", "--namespace", "default"])
+    SidecarOptions::of(program, identity, &[]).with(&["--lock", "file", "--namespace", "default"])
 }
 
 /// Runs a command with an empty environment, as cron does. Returns its exit code and all its output.

@@ -7,7 +7,7 @@ use anyhow::Result;
 use serde_json::Value;
 use support::{Moment, Sidecar, wait_for};
 
-use crate::fixture::{Election, LONG_LEASE, PROGRAM, run};
+use crate::fixture::{Election, LONG_LEASE, run};
 
 #[test]
 fn the_election_goes_on_with_higher_terms_when_its_folder_is_removed() -> Result<()> {
@@ -76,7 +76,8 @@ fn a_waiter_outlasts_a_full_disk_and_says_why() -> Result<()> {
         until test -s "$1.said"; do sleep 0.1; done
         rm "$1/filler"; wait $! || echo "exit $?"; cat "$1.said""#;
     let namespaces = support::namespaces::for_mounts()?;
-    let (_, said) = run("unshare", &[namespaces, &["sh", "-ec", script, PROGRAM, &election.path("disk")]].concat())?;
+    let (_, said) =
+        run("unshare", &[namespaces, &["sh", "-ec", script, support::program(), &election.path("disk")]].concat())?;
     assert!(said.starts_with("ran\n") && said.contains("free some space"), "{said}");
     Ok(())
 }
@@ -90,7 +91,8 @@ fn failed_starts_on_a_full_disk_leave_no_file() -> Result<()> {
         "$0" once report --every 1h --wait 1s $lock -- true || echo "exit $?"
         echo "left:" $(find . ! -type d | sort)"#;
     let namespaces = support::namespaces::for_mounts()?;
-    let (_, said) = run("unshare", &[namespaces, &["sh", "-ec", script, PROGRAM, &election.path("disk")]].concat())?;
+    let (_, said) =
+        run("unshare", &[namespaces, &["sh", "-ec", script, support::program(), &election.path("disk")]].concat())?;
     assert!(said.starts_with("exit 75\nexit 75\nleft: ./filler ./state/lock\n"), "{said}");
     assert!(said.contains("free some space"), "{said}");
     Ok(())

@@ -8,7 +8,7 @@ use std::thread;
 use anyhow::Result;
 use support::{Sidecar, SidecarOptions, released};
 
-use crate::fixture::{Election, LONG_LEASE, PROGRAM, run, sidecar};
+use crate::fixture::{Election, LONG_LEASE, run, sidecar};
 
 const UNIT: &str = include_str!("../../packaging/systemd/bellwether.service");
 /// The name that systemd gives to the folder of `PrivateTmp=`.
@@ -16,7 +16,7 @@ const PRIVATE_TMP: &str = "systemd-private-0a1b-bellwether.service-Xy12/tmp";
 
 /// Writes a script that runs the shell commands `first`, and then the program, with this folder as its `/tmp`.
 fn program(election: &Election, name: &str, tmp: &str, first: &str) -> Result<String> {
-    version(election, PROGRAM, name, tmp, first)
+    version(election, support::program(), name, tmp, first)
 }
 
 /// The same for this binary.
@@ -267,7 +267,7 @@ fn container(election: &Election) -> Result<String> {
          done
          exec /usr/sbin/chroot . /proc/self/fd/3 \"$@\""
     );
-    write_script(&script, PROGRAM, &inside)?;
+    write_script(&script, support::program(), &inside)?;
     Ok(script)
 }
 

@@ -1,8 +1,7 @@
-//! `--lock file` with real processes: their death, the folder that they share, and jobs.
+//! `--lock file` with real processes: their death, and the folder that they share.
 
 mod deaths;
 mod fixture;
 mod folder;
-mod jobs;
 mod machine;
 mod status;

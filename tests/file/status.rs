@@ -3,7 +3,7 @@
 use anyhow::Result;
 use support::Sidecar;
 
-use crate::fixture::{Election, LONG_LEASE, PROGRAM, run};
+use crate::fixture::{Election, LONG_LEASE, run};
 
 #[test]
 fn status_shows_the_record_and_refuses_a_sidecar_of_another_election() -> Result<()> {
@@ -11,7 +11,8 @@ fn status_shows_the_record_and_refuses_a_sidecar_of_another_election() -> Result
     let (one, _) = Sidecar::start_leader(&election.candidate("one").with(&LONG_LEASE))?;
     let (record, api) = (election.record().display().to_string(), format!("http://{}", one.http()));
     assert!(one.wait_for_log("campaigning")?.contains(&record));
-    let status = |flags: &[&str]| run(PROGRAM, &[&["status", "--timeout", "1m", "--api", &api], flags].concat());
+    let status =
+        |flags: &[&str]| run(support::program(), &[&["status", "--timeout", "1m", "--api", &api], flags].concat());
     let (code, table) = status(&["--lock", "file", "--election", "test"])?;
     assert!(code == Some(0) && table.contains(&format!("Record    {record}\n")), "{table}");
     assert!(table.contains("(leading, store connected)"), "{table}");
@@ -34,7 +35,8 @@ fn status_shows_the_record_and_refuses_a_sidecar_of_another_election() -> Result
 fn status_says_what_it_cannot_read_and_lists_no_file_of_another_program() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let path = folder.path().to_str().expect("the path is text");
-    let status = |flags: &[&str]| run(PROGRAM, &[&["status", "--timeout", "1m", "--lock-dir", path], flags].concat());
+    let status =
+        |flags: &[&str]| run(support::program(), &[&["status", "--timeout", "1m", "--lock-dir", path], flags].concat());
     std::fs::write(folder.path().join("package.lock.json"), r#"{"version": 3}"#)?;
     assert_eq!(
         status(&["--all"])?,
@@ -57,7 +59,7 @@ fn a_list_that_is_cut_does_not_show_that_all_elections_have_leaders() -> Result<
     for (names, code) in [(0..1000, 0), (1000..1001, 1)] {
         names.into_iter().try_for_each(|name| std::fs::write(copies.path().join(format!("a.{name}.json")), &record))?;
         let (found, said) =
-            run(PROGRAM, &["status", "--timeout", "1m", "--all", "--require-leader", "--lock-dir", path])?;
+            run(support::program(), &["status", "--timeout", "1m", "--all", "--require-leader", "--lock-dir", path])?;
         assert_eq!((found, said.contains("the list is cut")), (Some(code), code == 1));
     }
     Ok(())
@@ -68,7 +70,16 @@ fn with_only_the_kind_of_lock_the_store_answers_if_no_sidecar_does() -> Result<(
     let election = Election::new()?;
     let _leader = Sidecar::start_leader(&election.candidate("one").with(&LONG_LEASE))?;
     let folder = format!("BELLWETHER_LOCK_DIR={}", election.record().parent().expect("it is a file").display());
-    let status = ["BELLWETHER_API=unix:/nonexistent", &folder, PROGRAM, "status", "--timeout", "1m", "--lock", "file"];
+    let status = [
+        "BELLWETHER_API=unix:/nonexistent",
+        &folder,
+        support::program(),
+        "status",
+        "--timeout",
+        "1m",
+        "--lock",
+        "file",
+    ];
     for (name, code, text) in [("test", 0, "Leader    one"), ("typo", 2, "default/typo has no entry")] {
         let (found, said) = run("env", &[&status[..], &["--election", name]].concat())?;
         assert!(found == Some(code) && said.contains(text), "{said}");

@@ -1,17 +1,16 @@
 //! Many clients at once: none is dropped, and those that read nothing take little memory.
 
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::process::Command;
-use std::{env, fs};
 
 use anyhow::{Context as _, Result, ensure};
 use bellwether::api::HttpListen;
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, send, setsockopt, sockopt};
-use support::etcd::EtcdOptions;
 use support::ports::free_loopback_address;
 use support::sidecar::{Lock, LockStore, Sidecar};
 use support::{HttpClient, PATIENCE, Wait, figure, skip};
@@ -33,14 +32,12 @@ struct Listening {
 impl Listening {
     async fn start() -> Result<Self> {
         bellwether::api::raise_open_file_limit(4096)?;
-        let (store, folder) = (LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?, tempfile::tempdir()?);
+        let (store, folder) = (LockStore::start(Lock::Etcd).await?, tempfile::tempdir()?);
         let (leader_port, heartbeat) = (free_loopback_address()?, free_loopback_address()?);
         let mut api = vec![HttpListen::Unix(folder.path().join("s"))];
         api.extend(TcpListener::bind("[::1]:0").and_then(|listener| listener.local_addr()).map(HttpListen::Tcp));
-        // `BELLWETHER_BIN` names another build, to compare figures.
-        let binary = env::var_os("BELLWETHER_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_bellwether").into());
         let options = store
-            .sidecar(binary, "one")
+            .sidecar("one")
             .with(&["--lease-ttl", "5m", "--failover-time", "4s", "--heartbeat-port", &heartbeat.to_string()])
             .with(&["--leader-port", &leader_port.to_string(), "--advertise", "127.0.0.1"])
             .with(&["--forward", &free_loopback_address()?.port().to_string()]);

@@ -11,9 +11,7 @@ use crate::client::request;
 
 fn start(store: &LockStore, flags: &[&str]) -> Result<Sidecar> {
     bellwether::api::raise_open_file_limit(4096)?;
-    // `BELLWETHER_BIN` names another build, to compare figures.
-    let binary = std::env::var_os("BELLWETHER_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_bellwether").into());
-    let sidecar = Sidecar::start(&store.sidecar(binary, &"a".repeat(63)).with(flags))?;
+    let sidecar = Sidecar::start(&store.sidecar(&"a".repeat(63)).with(flags))?;
     sidecar.wait_until_leading()?;
     Ok(sidecar)
 }
@@ -82,7 +80,6 @@ fn a_connection_that_is_idle_or_waits_needs_little_more_than_two_buffers() -> Re
 
 mod soak {
     use support::crowd::{Crowd, until_answered};
-    use support::etcd::EtcdOptions;
     use support::sidecar::Lock;
     use support::sidecar::memory::Memory;
     use support::{HttpResponse, Wait};
@@ -151,7 +148,7 @@ mod soak {
     /// greatest length. The leader has the default timings.
     async fn all_limits_at_once(lock: Lock) -> Result<()> {
         let (locks, of) = if lock == Lock::Lease { (2000, 2048 / GROUPS) } else { (10_000, 10_240 / GROUPS) };
-        let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+        let store = LockStore::start(lock).await?;
         let sidecar = &start(&store, &["--session-ttl", "1h"])?;
         let (term, mut sum, mut exceeded) = (sidecar.wait_until_leading()?, 0, Vec::new());
         let mut check = |row: &'static str, peak: Memory| {

@@ -10,7 +10,7 @@ use support::wait_for;
 const RUN: &str = "run=01890a5d-ac96-774b-bcce-b302099a8057";
 
 fn start(store: &LockStore, identity: &str, flags: &[&str]) -> Result<Sidecar> {
-    Sidecar::start_in_line(&store.sidecar(env!("CARGO_BIN_EXE_bellwether"), identity).with(flags))
+    Sidecar::start_in_line(&store.sidecar(identity).with(flags))
 }
 
 fn ask(sidecar: &Sidecar, job: &str) -> Result<u16> {
@@ -62,7 +62,7 @@ fn named_locks_are_granted_while_a_job_or_an_owner_finishes_and_then_only_kept()
     ] {
         let flags = ["--lease-ttl", "10m", "--drain-timeout", "5m", "--answer-validity", "2m"];
         // A poll of `/leader` without `valid_for` would delay the stop by that validity.
-        let mut sidecar = Sidecar::start(&store.sidecar(env!("CARGO_BIN_EXE_bellwether"), "a").with(&flags))?;
+        let mut sidecar = Sidecar::start(&store.sidecar("a").with(&flags))?;
         wait_for("the work begins", || Ok(sidecar.request(begin.0, begin.1, &[])?.status == 200))?;
         sidecar.signal(Signal::SIGTERM)?;
         wait_for("the stop", || {

@@ -10,7 +10,7 @@ use support::{NameServer, Sidecar, SidecarOptions};
 use crate::empty_root::{EmptyRoot, PodFiles, in_own_network};
 
 fn sidecar(root: &EmptyRoot, endpoint: &str, arguments: &[&str]) -> Result<Sidecar> {
-    Sidecar::start(&SidecarOptions::new(root.entrypoint()?, "web-0", &[endpoint.to_owned()]).with(arguments))
+    Sidecar::start(&SidecarOptions::of(root.entrypoint()?, "web-0", &[endpoint.to_owned()]).with(arguments))
 }
 
 /// The one name that the name server knows.

@@ -26,7 +26,7 @@ fn it_leads_and_hands_over_without_any_rights() -> Result<()> {
         let etcd = EtcdServer::start().await?;
         let root = EmptyRoot::with(&PodFiles::default())?;
         let (mut sidecar, _) =
-            Sidecar::start_leader(&SidecarOptions::new(root.entrypoint()?, "web-0", &etcd.endpoints()))?;
+            Sidecar::start_leader(&SidecarOptions::of(root.entrypoint()?, "web-0", &etcd.endpoints()))?;
 
         // Without these conditions, the rest of the test would prove nothing.
         let users = fs::read_to_string(format!("/proc/{}/uid_map", sidecar.pid()))?;
@@ -52,7 +52,7 @@ fn it_leads_and_hands_over_without_any_rights() -> Result<()> {
 fn containers_elect_a_leader_in_a_shared_volume_and_none_leads_without_it() -> Result<()> {
     in_own_network(async || {
         let start = |root: &EmptyRoot, name| {
-            let options = SidecarOptions::new(root.entrypoint()?, name, &[]);
+            let options = SidecarOptions::of(root.entrypoint()?, name, &[]);
             Sidecar::start(&options.with(&["--lock", "file", "--lock-dir", "/locks", "--lease-ttl", "10m"]))
         };
         let volume = TempDir::new()?;
@@ -75,7 +75,7 @@ fn containers_elect_a_leader_in_a_shared_volume_and_none_leads_without_it() -> R
 #[test]
 fn a_program_that_is_not_static_does_not_start_there() -> Result<()> {
     in_own_network(async || {
-        let usual = PathBuf::from(env!("CARGO_BIN_EXE_bellwether"));
+        let usual = PathBuf::from(support::program());
         ensure!(run(usual.clone(), &["--version"])?.status.success());
         let root = EmptyRoot::with(&PodFiles { files: vec![("usual", usual)], ..PodFiles::default() })?;
         let output = run(root.entry("/usual")?, &["--version"])?;
@@ -91,7 +91,7 @@ fn the_image_s_program_can_be_asked_where_there_is_no_shell() -> Result<()> {
     in_own_network(async || {
         let etcd = EtcdServer::start().await?;
         let root = EmptyRoot::with(&PodFiles::default())?;
-        let (sidecar, _) = Sidecar::start_leader(&SidecarOptions::new(root.entrypoint()?, "web-0", &etcd.endpoints()))?;
+        let (sidecar, _) = Sidecar::start_leader(&SidecarOptions::of(root.entrypoint()?, "web-0", &etcd.endpoints()))?;
         let ask = |address: String| run(root.entrypoint()?, &["probe", "leader", "--api", &address]);
         let yes = ask(format!("http://{}", sidecar.http()))?;
         ensure!(yes.status.code() == Some(0), "{yes:?}");

@@ -157,7 +157,7 @@ async fn only_the_named_containers_count_and_a_wrong_name_is_reported() -> Resul
     wait_for_warning(&fixture, "typo", &["absent", "app, logs"])?;
     let pod = ["--kubeconfig", &fixture.kubeconfig("typo")?, "--namespace", &fixture.namespace, "--identity=typo"];
     let rest = ["--election=test", "--etcd-endpoints", &fixture.etcd.endpoint(), "--app-health=pod?containers=absent"];
-    Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&pod, &rest], 1)?.has("failed", "health", "app, logs")?;
+    Checked::run(&[&pod, &rest], 1)?.has("failed", "health", "app, logs")?;
 
     fixture.admin().write_container_state(&fixture.namespace, "named", &cannot_be_created(), 0)?;
     wait_for_reason(&mut fixture, "named", "app_unhealthy", "container app: CreateContainerConfigError")

@@ -19,7 +19,7 @@ fn check_fails_for_a_reader_and_changes_nothing_with_the_permissions_of_the_char
     let kubeconfig = mount.kubeconfig(server.address())?.display().to_string();
     let place = ["--kubeconfig", &kubeconfig, "--namespace", namespace, "--election", NAME];
     let flags = ["--lock=lease", "--identity=web-0", "--pod-label=on", "--app-health=pod"];
-    let check = |code| Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&place, &flags], code);
+    let check = |code| Checked::run(&[&place, &flags], code);
 
     admin.grant(namespace, NAME, READER)?;
     wait_for("the role is in force", || admin.may(namespace, NAME, "list", "", "pods"))?;

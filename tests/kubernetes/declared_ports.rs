@@ -10,7 +10,7 @@ use crate::fixture::{PodFixture, pod_options};
 async fn the_default_deputy_gives_way_only_to_the_port_of_another_container() -> Result<()> {
     let mut fixture = PodFixture::shared(&[]).await?;
     for (pod, own_container, gives_way) in [("web-0", "bellwether", true), ("web-1", "app", false)] {
-        let (of_pod, port) = as_in_a_pod(support::SidecarOptions::new("", "", &[]))?;
+        let (of_pod, port) = as_in_a_pod(support::SidecarOptions::of("", "", &[]))?;
         fixture.create(&PodOptions { port: Some(port.address().port()), ..pod_options(pod) })?;
         fixture.start(pod, |mut options| {
             options.arguments.extend(of_pod.arguments);

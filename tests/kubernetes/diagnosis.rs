@@ -10,12 +10,10 @@ use support::wait_for;
 use crate::application::running;
 use crate::fixture::{LONG_LEASE, PodFixture, pod_options};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
-
 /// Whether `bellwether status --require-leader` succeeds beside the sidecar of this pod, and its output.
 fn status(fixture: &mut PodFixture, pod: &str) -> Result<(bool, String)> {
     let api = fixture.sidecar(pod)?.http().to_string();
-    let output = Command::new(PROGRAM)
+    let output = Command::new(support::program())
         .env_clear()
         .args(["status", "--require-leader", "--timeout=60s", "--api", &api])
         .output()?;
@@ -26,7 +24,7 @@ fn check(fixture: &mut PodFixture, pod: &str, flags: &[&str], code: i32) -> Resu
     let http = fixture.sidecar(pod)?.http().to_string();
     let place = ["--kubeconfig", &fixture.kubeconfig(pod)?, "--namespace", &fixture.namespace, "--identity", pod];
     let store = ["--election=test", "--etcd-endpoints", &fixture.etcd.endpoint(), "--http", &http];
-    Checked::run(PROGRAM, &[&place, &store, flags], code)
+    Checked::run(&[&place, &store, flags], code)
 }
 
 fn wait_until_status_fails(fixture: &mut PodFixture, pod: &str, words: &str) -> Result<()> {

@@ -42,7 +42,7 @@ impl<'a> LeaseFixture<'a> {
         // tests/manifests checks that the chart renders these.
         let arguments = ["--lock=lease", &format!("--lease-name={NAME}")];
         let place = ["--kubeconfig", &kubeconfig, "--namespace", &self.namespace, "--pod-name", pod];
-        let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), pod, &[]);
+        let mut options = SidecarOptions::new(pod, &[]);
         NAME.clone_into(&mut options.election);
         let options = options.with(&arguments).with(&place).with(&SHORT_VALIDITY).with(more);
         Ok((Sidecar::start(&options)?, mount))
@@ -70,7 +70,7 @@ fn with_the_rights_and_the_policy_of_the_chart_sidecars_lead_and_hand_over() -> 
     // The pod of `helm test` does the same.
     let (observer, _a_third_token) = fixture.sidecar("observer", &["--never-lead"])?;
     observer.wait_for(|_, body| body["name"] == "web-1")?;
-    let mut status = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut status = Command::new(support::program());
     let status =
         status.args(["status", "--require-leader", "--api", &format!("http://{}", observer.http())]).output()?;
     ensure!(status.status.success() && String::from_utf8_lossy(&status.stdout).contains("web-1"), "{status:?}");
@@ -172,7 +172,7 @@ mod slow {
         let kubeconfig = mount.kubeconfig(fixture.server.address())?.display().to_string();
         let start = |number: u8| {
             let identity = format!("{}{number}", "\"".repeat(252));
-            let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), &identity, &[]);
+            let mut options = SidecarOptions::new(&identity, &[]);
             NAME.clone_into(&mut options.election);
             let place = ["--lock=lease", "--lease-name", &lease, "--kubeconfig", &kubeconfig, "--namespace", namespace];
             let port = format!("--heartbeat-port={}", free_loopback_address()?);

@@ -248,8 +248,11 @@ mod slow {
         ensure!(fixture.pod("web-0")?.label(LOCK).is_some());
         let kubeconfig = format!("--kubeconfig={}", gate.kubeconfig().display());
         let flags = [&*kubeconfig, "--namespace", &fixture.namespace, "--identity=web-0", "--election=test"];
-        Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&flags, &["--etcd-endpoints", &fixture.etcd.endpoint()]], 0)?
-            .has("warning", "label", "cannot show its store")?;
+        Checked::run(&[&flags, &["--etcd-endpoints", &fixture.etcd.endpoint()]], 0)?.has(
+            "warning",
+            "label",
+            "cannot show its store",
+        )?;
         gate.pass_everything();
         fixture.wait_for_pod("web-0", support::PATIENCE, |pod| pod.annotation(STORE).is_some()).map(drop)
     }
@@ -338,7 +341,7 @@ mod soak {
                 PodOptions::new(&format!("stranger-{number}"), ACCOUNT).labelled(HASH, "9").labelled("app", "other");
             fixture.admin().create_pod(&fixture.namespace, &pod)?;
         }
-        let programs = [("released", released), ("today", env!("CARGO_BIN_EXE_bellwether").into())];
+        let programs = [("released", released), ("today", support::program().into())];
         for (case, revision) in [("scale-up", "1"), ("rollout", "2")] {
             for (version, binary) in programs.clone() {
                 let pod = format!("{case}-{version}");

@@ -158,7 +158,7 @@ async fn the_permission_for_events_in_either_api_group_is_enough() -> Result<()>
         let pod =
             ["--kubeconfig", &fixture.kubeconfig("web-0")?, "--namespace", &fixture.namespace, "--identity=web-0"];
         let store = ["--election=test", "--etcd-endpoints", &fixture.etcd.endpoint()];
-        Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&pod, &store], 0)?.has("ok", "events", "")?;
+        Checked::run(&[&pod, &store], 0)?.has("ok", "events", "")?;
         wait_for("the event", || Ok(!fixture.admin().events(&fixture.namespace)?.is_empty()))?;
         let event = fixture.admin().events(&fixture.namespace)?.remove(0);
         let note = event["note"].as_str().unwrap_or_default();

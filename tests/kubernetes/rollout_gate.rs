@@ -232,11 +232,7 @@ mod slow {
         passes(&mut fixture, "other-lock")?;
         ensure!(fixture.times_logged("new", IS_HELD)? + fixture.times_logged("other-lock", IS_HELD)? == 0);
         let flags = [&*endpoints, "--election=test", "--namespace", &fixture.namespace];
-        Checked::run(env!("CARGO_BIN_EXE_bellwether"), &[&flags], 0)?.has(
-            "warning",
-            "connection",
-            &stray.endpoint(),
-        )?;
+        Checked::run(&[&flags], 0)?.has("warning", "connection", &stray.endpoint())?;
 
         ["old-standby", "old"].into_iter().try_for_each(|pod| fixture.stop(pod))?;
         fixture.wait_for_role("new", Some("leader"))?;

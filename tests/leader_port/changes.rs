@@ -9,7 +9,7 @@ use support::ports::free_loopback_address;
 use support::sidecar::LockStore;
 use support::{Moment, Sidecar, SidecarOptions, skip};
 
-use crate::fixture::{BINARY, CONNECTION_WAITS, HTTP, Replica, etcd, http_pair, side_by_side};
+use crate::fixture::{CONNECTION_WAITS, HTTP, Replica, etcd, http_pair, side_by_side};
 use crate::party::{GET, OK, Party, Server, VERSIONS, Version, field};
 
 const ACCEPT: &str = "204; bellwether-step: accept | end";
@@ -69,7 +69,7 @@ fn a_large_body_waits_for_the_next_leader() -> Result<()> {
 fn with_a_played_leader(store: &LockStore, version: Version) -> Result<(Replica, Replica, Server)> {
     let address = free_loopback_address()?;
     let (leader, standby) = Replica::bare_pair(|name| {
-        let options = store.sidecar(BINARY, name).with(&HTTP);
+        let options = store.sidecar(name).with(&HTTP);
         if name == "web-0" { options.with(&["--advertise", &address.to_string()]) } else { options }
     })?;
     Ok((leader, standby, Server::at(version, address)?))
@@ -150,7 +150,7 @@ fn no_other_server_at_the_address_of_a_dead_leader_gets_a_request() -> Result<()
         dead.sidecar.kill9()?;
         let (port, forward) = (dead.port.to_string(), dead.application.port().to_string());
         let flags = ["--leader-port", &port, "--forward", &forward, "--advertise", "127.0.0.1"];
-        let other = SidecarOptions { election: "other".into(), ..store.sidecar(BINARY, "web-0") };
+        let other = SidecarOptions { election: "other".into(), ..store.sidecar("web-0") };
         let (other, _) = Sidecar::start_leader(&other.with(&flags).with(&HTTP))?;
         let began = Moment::now();
         ensure!(field(&Party::sending(version, standby.port, GET)?.message("503")?, "retry-after") == Some("1"));

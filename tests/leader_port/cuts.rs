@@ -10,7 +10,7 @@ use support::sidecar::LockStore;
 use support::{Moment, SidecarOptions, Wait, wait_for};
 use tempfile::NamedTempFile;
 
-use crate::fixture::{BINARY, CONNECTION_WAITS, HTTP, Replica, TCP, etcd, side_by_side};
+use crate::fixture::{CONNECTION_WAITS, HTTP, Replica, TCP, etcd, side_by_side};
 use crate::party::{GET, OK, Party, Server, Version};
 
 /// A protocol of the port, and what its clients speak.
@@ -32,7 +32,7 @@ fn both_sides_see_the_cut((protocol, version): Kind, ending: Ending) -> Result<(
         Ending::Resignation | Ending::Kill => LockStore::file()?,
         Ending::LostStore => etcd()?,
     };
-    let (mut leader, standby) = Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&protocol))?;
+    let (mut leader, standby) = Replica::bare_pair(|name| store.sidecar(name).with(&protocol))?;
     let (server, mut readers, mut writers) = (Server::at(version, leader.application)?, Vec::new(), Vec::new());
     // With HTTP/1.0 the port cannot mark the end of an answer with chunks.
     let (get, head) =
@@ -72,7 +72,7 @@ fn a_standby_cuts_its_connections_to_a_frozen_leader_although_their_clients_go_o
     const UNANSWERED: &str = "bellwether_leader_port_requests_total{result=\"unanswered\"}";
     side_by_side(KINDS, |(protocol, version)| {
         let store = LockStore::file()?;
-        let options = |name: &str| store.sidecar(BINARY, name).with(&protocol).with(&["--lease-ttl", "8s"]);
+        let options = |name: &str| store.sidecar(name).with(&protocol).with(&["--lease-ttl", "8s"]);
         let (mut leader, standby) = Replica::bare_pair(options)?;
         let (server, mut open) = (Server::at(version, leader.application)?, Vec::new());
         let mut begin = |request: &str, answer: &str| {
@@ -107,8 +107,8 @@ fn a_standby_that_alone_has_lost_the_store_names_that_as_a_cause_of_its_cut() ->
     let store = etcd()?;
     let proxy = Proxy::start(store.etcd()?.endpoint().trim_start_matches("http://").parse()?)?;
     let (leader, standby) = Replica::bare_pair(|name| {
-        let through_proxy = SidecarOptions::new(BINARY, name, &[format!("http://{}", proxy.address())]);
-        let options = if name == "web-0" { store.sidecar(BINARY, name) } else { through_proxy };
+        let through_proxy = SidecarOptions::new(name, &[format!("http://{}", proxy.address())]);
+        let options = if name == "web-0" { store.sidecar(name) } else { through_proxy };
         options.with(&HTTP).with(&["--lease-ttl", "8s"])
     })?;
     let server = Server::at(Version::Http1, leader.application)?;
@@ -123,7 +123,7 @@ fn a_standby_that_alone_has_lost_the_store_names_that_as_a_cause_of_its_cut() ->
 fn an_upload_that_begins_in_a_handover_goes_on() -> Result<()> {
     side_by_side(KINDS, |(protocol, version)| {
         let store = LockStore::file()?;
-        let options = |name: &str| store.sidecar(BINARY, name).with(&protocol).with(&["--answer-validity", "3s"]);
+        let options = |name: &str| store.sidecar(name).with(&protocol).with(&["--answer-validity", "3s"]);
         let (mut leader, standby) = Replica::bare_pair(options)?;
         let server = Server::at(version, standby.application)?;
         leader.sidecar.leader()?;
@@ -150,8 +150,7 @@ fn no_request_fails_if_only_the_sidecar_gets_sigterm() -> Result<()> {
     side_by_side(KINDS, |(protocol, version)| {
         let (store, alive) = (LockStore::file()?, NamedTempFile::new()?);
         let flags = ["--app-health", &format!("file:{}", alive.path().display()), "--drain-timeout", "7s"];
-        let (mut leader, standby) =
-            Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&protocol).with(&flags))?;
+        let (mut leader, standby) = Replica::bare_pair(|name| store.sidecar(name).with(&protocol).with(&flags))?;
         let server = Server::at(version, standby.application)?;
         leader.sidecar.signal(Signal::SIGTERM)?;
         wait_for("it stands down", || leader.is("standing_down"))?;

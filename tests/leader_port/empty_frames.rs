@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use support::PATIENCE;
 use support::sidecar::LockStore;
 
-use crate::fixture::{BINARY, HTTP, Replica, side_by_side};
+use crate::fixture::{HTTP, Replica, side_by_side};
 use crate::party::{GET, Party, Server, Version};
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -22,7 +22,7 @@ const HEADERS: u8 = 1;
 const GOAWAY: u8 = 7;
 
 fn leader(store: &LockStore) -> Result<Replica> {
-    let leader = Replica::without_application(store.sidecar(BINARY, "web-0").with(&HTTP))?;
+    let leader = Replica::without_application(store.sidecar("web-0").with(&HTTP))?;
     leader.wait_until("leading")?;
     Ok(leader)
 }

@@ -5,13 +5,12 @@ use support::heartbeat::{behind_proxy, deputy_of};
 use support::sidecar::LockStore;
 use support::wait_for;
 
-use crate::fixture::{BINARY, Client, Replica, etcd, start_application};
+use crate::fixture::{Client, Replica, etcd, start_application};
 
 /// A leader with a deputy that releases the lock only after the test. The proxy is before the leader's heartbeat port.
 fn pair_with_heartbeat(store: &LockStore) -> Result<(Replica, Replica, support::Proxy)> {
     let start = |name| {
-        let (options, proxy) =
-            behind_proxy(store.sidecar(BINARY, name).with(&["--failover-time=5m", "--lease-ttl=10m"]))?;
+        let (options, proxy) = behind_proxy(store.sidecar(name).with(&["--failover-time=5m", "--lease-ttl=10m"]))?;
         let replica = Replica::on_all_addresses(options)?;
         start_application(name, replica.application)?;
         anyhow::Ok((replica, proxy))
@@ -52,7 +51,7 @@ fn a_leader_that_answers_after_its_heartbeat_has_broken_gets_connections_again()
 fn after_kill_9_open_connections_end_and_new_ones_wait_for_the_next_leader() -> Result<()> {
     let store = LockStore::file()?;
     let (mut leader, _standby) = Replica::pair(&store, &[])?;
-    let observer = Replica::without_application(store.sidecar(BINARY, "observer").with(&["--never-lead"]))?;
+    let observer = Replica::without_application(store.sidecar("observer").with(&["--never-lead"]))?;
     let (mut old, name) = observer.open()?;
     ensure!(name == "web-0");
     leader.sidecar.kill9()?;

@@ -7,12 +7,10 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use support::etcd::EtcdOptions;
 use support::ports::free_loopback_address;
 use support::sidecar::{Lock, LockStore};
 use support::{Moment, PATIENCE, Sidecar, SidecarOptions, wait_for, wait_for_some};
 
-pub const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 /// How long the leader port lets a connection wait.
 pub const CONNECTION_WAITS: Duration = Duration::from_secs(5);
 pub const TCP: [&str; 2] = ["--forward-protocol", "tcp"];
@@ -46,7 +44,7 @@ pub struct Replica {
 
 impl Replica {
     pub fn start(store: &LockStore, name: &str, flags: &[&str]) -> Result<Self> {
-        let replica = Self::without_application(store.sidecar(BINARY, name).with(flags))?;
+        let replica = Self::without_application(store.sidecar(name).with(flags))?;
         start_application(name, replica.application)?;
         Ok(replica)
     }
@@ -140,12 +138,12 @@ impl Replica {
 }
 
 pub fn etcd() -> Result<LockStore> {
-    tokio::runtime::Runtime::new()?.block_on(LockStore::start(Lock::Etcd, EtcdOptions::fast()))
+    tokio::runtime::Runtime::new()?.block_on(LockStore::start(Lock::Etcd))
 }
 
 /// A leader and a standby with `--forward-protocol http`, without applications.
 pub fn http_pair(store: &LockStore, flags: &[&str]) -> Result<(Replica, Replica)> {
-    Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&HTTP).with(flags))
+    Replica::bare_pair(|name| store.sidecar(name).with(&HTTP).with(flags))
 }
 
 /// Runs the cases side by side, because most of them wait. The error names each case that has failed.

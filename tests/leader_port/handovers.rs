@@ -8,11 +8,10 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use bellwether_process::signals::ONE_STOP_WITHIN;
 use nix::sys::signal::Signal;
-use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::{Moment, Sidecar, amount, figure, skip, wait_for, wait_until};
 
-use crate::fixture::{BINARY, Client, Replica, leader_among, start_application};
+use crate::fixture::{Client, Replica, leader_among, start_application};
 
 /// 50 requests a second.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(20);
@@ -115,9 +114,9 @@ fn an_open_connection_ends_with_the_release_and_a_new_one_stays_with_the_next_le
 #[test]
 fn a_connection_that_the_application_refuses_goes_to_the_next_leader() -> Result<()> {
     let store = LockStore::file()?;
-    let mut leader = Replica::without_application(store.sidecar(BINARY, "web-0").executing(&["sleep", "600"]))?;
+    let mut leader = Replica::without_application(store.sidecar("web-0").executing(&["sleep", "600"]))?;
     leader.wait_until("leading")?;
-    let standby = Replica::without_application(store.sidecar(BINARY, "web-1"))?;
+    let standby = Replica::without_application(store.sidecar("web-1"))?;
     standby.wait_until("standby")?;
     thread::scope(|scope| {
         let answer = scope.spawn(|| standby.ask());
@@ -135,7 +134,7 @@ fn a_connection_that_the_application_refuses_goes_to_the_next_leader() -> Result
 
 /// The successor starts after the candidate has stopped, so only the observer can know of it.
 async fn a_stopping_sidecar_learns_who_leads_next(lock: Lock) -> Result<()> {
-    let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+    let store = LockStore::start(lock).await?;
     // On a busy machine the 3 s can end before the successor leads.
     for attempt in 0..10 {
         let mut stopping = Replica::start(&store, &format!("old-{attempt}"), &[])?;
@@ -196,9 +195,9 @@ fn connections_do_not_go_to_the_last_leader_if_the_next_has_no_leader_port() -> 
     let store = LockStore::file()?;
     let first = Replica::start(&store, "first", &[])?;
     first.wait_until("leading")?;
-    let observer = Replica::without_application(store.sidecar(BINARY, "observer").with(&["--never-lead"]))?;
+    let observer = Replica::without_application(store.sidecar("observer").with(&["--never-lead"]))?;
     ensure!(observer.ask()? == "first");
-    let _plain = Sidecar::start(&store.sidecar(BINARY, "plain"))?;
+    let _plain = Sidecar::start(&store.sidecar("plain"))?;
     drop(first);
     observer.sidecar.wait_for(|_, answer| answer["name"] == "plain")?;
     observer.closes_after_the_wait("the leader plain has no leader port")

@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use crate::fixture::{BINARY, HTTP, Replica, http_pair};
+use crate::fixture::{HTTP, Replica, http_pair};
 use crate::party::{GET, OK, Party, Server, Version};
 use crate::web::{self, Seen};
 
@@ -46,7 +46,7 @@ async fn finish((answer, mut request): (ResponseFuture, SendStream<Bytes>), body
 #[tokio::test(flavor = "multi_thread")]
 async fn one_connection_carries_bodies_and_trailers_to_each_leader() -> Result<()> {
     let (store, seen) = (LockStore::file()?, Seen::default());
-    let (first, second) = Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&HTTP))?;
+    let (first, second) = Replica::bare_pair(|name| store.sidecar(name).with(&HTTP))?;
     web::start(first.application, &seen).await?;
     web::start(second.application, &seen).await?;
     let clients = [connect(first.port).await?, connect(second.port).await?];
@@ -84,7 +84,7 @@ async fn echo_without_an_end(listener: TcpListener) -> Result<()> {
 async fn a_call_of_grpc_that_is_cut_is_unavailable() -> Result<()> {
     for through in 0..2 {
         let store = LockStore::file()?;
-        let replicas: [_; 2] = Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&HTTP))?.into();
+        let replicas: [_; 2] = Replica::bare_pair(|name| store.sidecar(name).with(&HTTP))?.into();
         tokio::spawn(echo_without_an_end(TcpListener::bind(replicas[0].application).await?));
         let (answer, mut request) = begin(&connect(replicas[through].port).await?).await?;
         request.send_data("call".into(), true)?;
@@ -100,7 +100,7 @@ async fn a_call_of_grpc_that_is_cut_is_unavailable() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_burst_of_cancelled_streams_does_not_end_their_connection() -> Result<()> {
     let store = LockStore::file()?;
-    let mut leader = Replica::without_application(store.sidecar(BINARY, "web-0").with(&HTTP))?;
+    let mut leader = Replica::without_application(store.sidecar("web-0").with(&HTTP))?;
     web::start(leader.application, &Seen::default()).await?;
     leader.wait_until("leading")?;
     let (client, mut burst) = (connect(leader.port).await?, Vec::new());
@@ -121,7 +121,7 @@ type Call = (Request<RecvStream>, SendResponse<Bytes>);
 
 /// A leader whose application has a window of 1,000 bytes, and the streams that the application gets.
 async fn scripted(store: &LockStore) -> Result<(Replica, UnboundedReceiver<Call>)> {
-    let leader = Replica::without_application(store.sidecar(BINARY, "web-0").with(&HTTP))?;
+    let leader = Replica::without_application(store.sidecar("web-0").with(&HTTP))?;
     let (listener, (sender, calls)) = (TcpListener::bind(leader.application).await?, unbounded_channel());
     tokio::spawn(async move {
         let socket = listener.accept().await?.0;
@@ -187,7 +187,7 @@ async fn late_data_of_many_streams_does_not_end_their_connection() -> Result<()>
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_upload_waits_for_the_settings_but_not_for_ever() -> Result<()> {
     let store = LockStore::file()?;
-    let leader = Replica::without_application(store.sidecar(BINARY, "web-0").with(&HTTP))?;
+    let leader = Replica::without_application(store.sidecar("web-0").with(&HTTP))?;
     let listener = TcpListener::bind(leader.application).await?;
     leader.wait_until("leading")?;
     let (client, began) = (connect(leader.port).await?, Moment::now());
@@ -209,7 +209,7 @@ async fn the_first_upload_waits_for_the_settings_but_not_for_ever() -> Result<()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_that_ends_before_its_settings_fails_one_upload_at_most() -> Result<()> {
     let store = LockStore::file()?;
-    let leader = Replica::without_application(store.sidecar(BINARY, "web-0").with(&HTTP))?;
+    let leader = Replica::without_application(store.sidecar("web-0").with(&HTTP))?;
     let listener = TcpListener::bind(leader.application).await?;
     leader.wait_until("leading")?;
     let (client, mut uploads, mut failures) = (connect(leader.port).await?, Vec::new(), 0);

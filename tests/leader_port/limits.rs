@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use crate::fixture::{BINARY, CONNECTION_WAITS, Client, HTTP, Replica, TCP, start_application};
+use crate::fixture::{CONNECTION_WAITS, Client, HTTP, Replica, TCP, start_application};
 use crate::kept::{self, Answer, Kept, VERSIONS};
 use crate::script::{Application, End, GET, OK, header};
 use crate::web::{self, Seen};
@@ -22,14 +22,15 @@ use crate::web::{self, Seen};
 /// The program, with so few open files that the port takes only 16 connections.
 pub fn with_16_places(folder: &TempDir) -> Result<PathBuf> {
     let program = folder.path().join("bellwether");
-    write_program(&program, &format!("#!/bin/sh\nulimit -n 128\nexec '{BINARY}' \"$@\"\n"))?;
+    let tested = support::program();
+    write_program(&program, &format!("#!/bin/sh\nulimit -n 128\nexec '{tested}' \"$@\"\n"))?;
     Ok(program)
 }
 
 #[test]
 fn connections_over_the_limit_wait_and_are_closed_if_no_place_becomes_free() -> Result<()> {
     let (store, folder) = (LockStore::file()?, TempDir::new()?);
-    let leader = Replica::without_application(store.sidecar(with_16_places(&folder)?, "web-0"))?;
+    let leader = Replica::without_application(store.sidecar_of(with_16_places(&folder)?, "web-0"))?;
     start_application("web-0", leader.application)?;
     leader.sidecar.wait_for_log("takes only 16 connections")?;
     leader.wait_until("leading")?;
@@ -54,7 +55,7 @@ fn more_connections_than_the_limit_arrive_in_a_handover_and_all_are_answered() -
     let program = with_16_places(&folder)?;
     for protocol in [TCP, HTTP] {
         let store = LockStore::file()?;
-        let (leader, standby) = Replica::bare_pair(|name| store.sidecar(&program, name).with(&protocol))?;
+        let (leader, standby) = Replica::bare_pair(|name| store.sidecar_of(&program, name).with(&protocol))?;
         let application = Application::of(&standby)?;
         leader.sidecar.leader()?;
         leader.resign()?;
@@ -71,7 +72,7 @@ fn more_connections_than_the_limit_arrive_in_a_handover_and_all_are_answered() -
 #[test]
 fn idle_connections_of_http_give_way_to_new_ones() -> Result<()> {
     let (store, folder) = (LockStore::file()?, TempDir::new()?);
-    let leader = Replica::without_application(store.sidecar(with_16_places(&folder)?, "web-0").with(&HTTP))?;
+    let leader = Replica::without_application(store.sidecar_of(with_16_places(&folder)?, "web-0").with(&HTTP))?;
     let (application, mut clients) = (Application::of(&leader)?, Vec::new());
     leader.wait_until("leading")?;
     for _ in 0..17 {
@@ -97,7 +98,7 @@ fn download(client: &mut End, server: &mut End) -> Result<()> {
 #[test]
 fn a_connection_that_has_lost_its_large_buffer_does_not_stall() -> Result<()> {
     let store = LockStore::file()?;
-    let leader = Replica::without_application(store.sidecar(BINARY, "web-0").with(&TCP))?;
+    let leader = Replica::without_application(store.sidecar("web-0").with(&TCP))?;
     let (application, mut pairs) = (Application::of(&leader)?, Vec::new());
     leader.wait_until("leading")?;
     for earlier in 0..20 {
@@ -132,7 +133,7 @@ async fn finish((end, answer): Held) -> Result<u16> {
 /// The leader and a standby with 16 places each.
 async fn small_pair(store: &LockStore, folder: &TempDir) -> Result<[Replica; 2]> {
     let program = with_16_places(folder)?;
-    let (leader, standby) = Replica::bare_pair(|name| store.sidecar(&program, name).with(&HTTP))?;
+    let (leader, standby) = Replica::bare_pair(|name| store.sidecar_of(&program, name).with(&HTTP))?;
     web::start(leader.application, &Seen::default()).await?;
     Ok([leader, standby])
 }
@@ -214,10 +215,10 @@ async fn a_stream_without_a_place_waits_for_one_and_then_gets_503() -> Result<()
 #[test]
 fn a_sidecar_does_not_connect_to_itself_if_the_leader_advertises_its_address() -> Result<()> {
     let store = LockStore::file()?;
-    let observer = Replica::without_application(store.sidecar(BINARY, "observer").with(&["--never-lead"]))?;
+    let observer = Replica::without_application(store.sidecar("observer").with(&["--never-lead"]))?;
     let (port, forward) = (free_loopback_address()?.to_string(), free_loopback_address()?.port().to_string());
     let flags = ["--leader-port", &port, "--forward", &forward, "--advertise", &observer.port.to_string()];
-    let _leader = Sidecar::start(&store.sidecar(BINARY, "web-0").with(&flags))?;
+    let _leader = Sidecar::start(&store.sidecar("web-0").with(&flags))?;
     wait_for("a known leader", || Ok(observer.sidecar.leader()?.1["name"] == "web-0"))?;
     observer.closes_after_the_wait("which leads to this sidecar")?;
     observer.wait_for_metric("connections_total{result=\"timeout\"}", 1)?;

@@ -9,9 +9,8 @@ use anyhow::{Result, bail, ensure};
 use nix::sys::signal::Signal;
 use support::amount::{number, time};
 use support::kubernetes::LoggedRequest;
+use support::replicas::Replicas;
 use support::{Wait, figure};
-
-use crate::fixture::Election;
 
 /// More than may write at once.
 const STANDBYS: u64 = 16;
@@ -30,10 +29,10 @@ const EXPENSIVE_FAILOVERS_MAX: usize = 2;
 
 #[test]
 fn a_failover_among_many_standbys_causes_few_writes_and_an_idle_time_none() -> Result<()> {
-    let mut election = Election::polled_every(Duration::from_millis(100), &["--answer-validity", "0s"])?;
+    let mut election = Replicas::on_a_lease_polled_every(Duration::from_millis(100), &["--answer-validity", "0s"])?;
     let crowd = number("BELLWETHER_LEASE_CROWD")?.unwrap_or(STANDBYS);
     for member in 0..crowd {
-        election.join(&format!("web-{member}"), &[])?;
+        election.join_in_pod(&format!("web-{member}"), &[])?;
     }
     wait_until_listed(&election)?;
     let watches = || anyhow::Ok(election.requests()?.iter().filter(|request| request.verb == "watch").count() as u64);
@@ -63,7 +62,7 @@ fn a_failover_among_many_standbys_causes_few_writes_and_an_idle_time_none() -> R
 }
 
 /// Stops the leader. Returns the requests until another one leads and enough standbys are listed again.
-fn fail_over(election: &mut Election) -> Result<Vec<LoggedRequest>> {
+fn fail_over(election: &mut Replicas) -> Result<Vec<LoggedRequest>> {
     let before = election.requests()?.len();
     let leader = election.next_leader(None)?;
     election.sidecar(&leader)?.signal(Signal::SIGTERM)?;
@@ -74,7 +73,7 @@ fn fail_over(election: &mut Election) -> Result<Vec<LoggedRequest>> {
     Ok(election.requests()?.split_off(before))
 }
 
-fn wait_until_listed(election: &Election) -> Result<()> {
+fn wait_until_listed(election: &Replicas) -> Result<()> {
     Wait::SELDOM.until("standbys are listed", || Ok(election.listed_standbys()?.len() == LISTED))
 }
 

@@ -4,10 +4,10 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::kubernetes::{Content, LoggedRequest};
+use support::replicas::Replicas;
+use support::replicas::lease::{LONG, RULES};
 use support::state_dir::backdate;
 use support::{Wait, wait_for};
-
-use crate::fixture::{Election, LONG, RULES};
 
 /// With these, a leader that cannot renew its lock stops leading after 4 s, but holds the lock for 90 s. So it keeps
 /// its term, even if the machine is busy.
@@ -16,8 +16,8 @@ const SOON_IN_JEOPARDY: [&str; 8] =
 
 #[test]
 fn a_leader_without_answers_is_in_jeopardy_and_then_resumes_its_term() -> Result<()> {
-    let mut election = Election::shared(&SOON_IN_JEOPARDY)?;
-    election.join("web-0", &[])?;
+    let mut election = Replicas::on_a_lease(&SOON_IN_JEOPARDY)?;
+    election.join_in_pod("web-0", &[])?;
     let before = election.wait_for("web-0", |status, _| status == 200)?;
     election.proxy("web-0")?.black_hole();
     let body = election.wait_for("web-0", |status, _| status == 503)?;
@@ -30,15 +30,15 @@ fn a_leader_without_answers_is_in_jeopardy_and_then_resumes_its_term() -> Result
 
 #[test]
 fn the_lease_names_the_leader_its_term_and_the_next_candidate() -> Result<()> {
-    let mut election = Election::shared(&[])?;
-    election.join("web-0", &[])?;
+    let mut election = Replicas::on_a_lease(&[])?;
+    election.join_in_pod("web-0", &[])?;
     let leader = election.next_leader(None)?;
-    election.join("web-1", &["--pod-revision", "new"])?;
+    election.join_in_pod("web-1", &["--pod-revision", "new"])?;
     let term = election.wait_for("web-1", |_, body| body["name"] == "web-0")?["term"].clone();
     let status = election.wait_for("web-0", |_, body| body["leading"] == true)?;
     ensure!(term == status["term"] && leader == "web-0");
     wait_for("web-1 is listed", || Ok(election.listed_standbys()? == ["web-1"]))?;
-    let object = election.object()?;
+    let object = election.lease()?;
     let note = object["metadata"]["annotations"]["bellwether.dev/election"].as_str().unwrap_or_default();
     let note: Value = serde_json::from_str(note)?;
     let nonce = note["standbys"][0]["nonce"].as_str();
@@ -51,15 +51,15 @@ fn the_lease_names_the_leader_its_term_and_the_next_candidate() -> Result<()> {
 #[test]
 fn a_leader_whose_lease_is_taken_or_deleted_stops_and_leads_only_in_a_new_term() -> Result<()> {
     // The test would time out if the sidecar waited for its own lease after the deletion.
-    let mut election = Election::shared(&["--lease-ttl", "10m"])?;
-    election.join("web-0", &[])?;
+    let mut election = Replicas::on_a_lease(&["--lease-ttl", "10m"])?;
+    election.join_in_pod("web-0", &[])?;
     let first = election.sidecar("web-0")?.wait_until_leading()?;
     let taken = json!({"spec": {"holderIdentity": "somebody", "leaseDurationSeconds": 1}});
-    election.admin().patch(&election.path(), Content::MergePatch, &taken)?.ok()?;
+    election.admin().patch(&election.lease_path(), Content::MergePatch, &taken)?.ok()?;
     election.sidecar("web-0")?.wait_for_log("another client has overwritten the lock")?;
     let again = |before: u64| move |status, body: &Value| status == 200 && body["term"].as_u64() > Some(before);
     let second = election.wait_for("web-0", again(first))?["term"].as_u64().unwrap_or_default();
-    election.admin().delete(&election.path())?.ok()?;
+    election.admin().delete(&election.lease_path())?.ok()?;
     election.wait_for("web-0", again(second))?;
     election.judge()?;
     Ok(())
@@ -67,9 +67,9 @@ fn a_leader_whose_lease_is_taken_or_deleted_stops_and_leads_only_in_a_new_term()
 
 #[test]
 fn an_observer_and_a_candidate_without_rights_write_nothing() -> Result<()> {
-    let mut election = Election::shared(&[])?;
-    election.join("observer", &["--never-lead"])?;
-    ensure!(election.admin().get(&election.path())?.status == 404, "the Lease object must not exist");
+    let mut election = Replicas::on_a_lease(&[])?;
+    election.join_in_pod("observer", &["--never-lead"])?;
+    ensure!(election.admin().get(&election.lease_path())?.status == 404, "the Lease object must not exist");
     let status = election.sidecar("observer")?.status()?;
     ensure!(status["not_leading_reason"] == "never_leads" && status["store"] == "connected", "{status:#}");
     ensure!(status.get("etcd").is_none(), "{status:#}");
@@ -80,10 +80,10 @@ fn an_observer_and_a_candidate_without_rights_write_nothing() -> Result<()> {
 fn the_next_process_resumes_the_term() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let path = folder.path().display().to_string();
-    let mut election = Election::shared(&LONG)?;
-    election.join("web-0", &["--state-dir", &path])?;
+    let mut election = Replicas::on_a_lease(&LONG)?;
+    election.join_in_pod("web-0", &["--state-dir", &path])?;
     let before = election.wait_for("web-0", |status, _| status == 200)?;
-    election.join("web-1", &[])?;
+    election.join_in_pod("web-1", &[])?;
     election.sidecar("web-0")?.kill9()?;
     backdate(folder.path())?;
     election.sidecar("web-0")?.restart()?;
@@ -95,11 +95,11 @@ fn the_next_process_resumes_the_term() -> Result<()> {
 
 #[test]
 fn without_the_right_to_watch_the_lock_changes_hands_and_the_log_says_so_once() -> Result<()> {
-    let mut election = Election::shared(&LONG)?;
+    let mut election = Replicas::on_a_lease(&LONG)?;
     election.grant(&RULES.replace(" watch,", ""))?;
-    election.join("web-0", &["--answer-validity", "0s"])?;
+    election.join_in_pod("web-0", &["--answer-validity", "0s"])?;
     election.next_leader(None)?;
-    election.join("web-1", &[])?;
+    election.join_in_pod("web-1", &[])?;
     let is_watch = |request: &&LoggedRequest| request.verb == "watch" && request.pod.as_deref() == Some("web-1");
     Wait::SELDOM
         .until("three watches are refused", || Ok(election.requests()?.iter().filter(is_watch).count() >= 3))?;

@@ -8,12 +8,9 @@ use serde_json::{Value, json};
 use support::certificates::Authority;
 use support::kubernetes::{ApiServer, PodOptions, PodSecurity};
 use support::process::write_program;
+use support::replicas::lease::LONG;
 use support::{Proxy, Sidecar, SidecarOptions, wait_for};
 use tempfile::TempDir;
-
-use crate::fixture::LONG;
-
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 
 /// A machine outside the cluster, with a kubeconfig of two contexts. Both lead to the shared API server, each through
 /// its own proxy. So a test sees which of them a sidecar uses.
@@ -61,7 +58,7 @@ impl Machine {
     }
 
     fn options(&self) -> Result<SidecarOptions> {
-        let options = SidecarOptions::new(BINARY, "web-1", &[]).with(&LONG);
+        let options = SidecarOptions::new("web-1", &[]).with(&LONG);
         Ok(options
             .with(&["--lock", "lease", "--keepalive-interval", "1s"])
             .with_env("BELLWETHER_NAMESPACE", &self.namespace)
@@ -129,7 +126,8 @@ fn a_token_may_end_in_a_newline() -> Result<()> {
 fn a_kubeconfig_may_come_from_a_pipe() -> Result<()> {
     let machine = Machine::new()?;
     let binary = machine.folder.path().join("start");
-    let script = format!("#!/bin/bash\nexec {BINARY} \"$@\" --kubeconfig <(cat \"$BELLWETHER_KUBECONFIG\")\n");
+    let tested = support::program();
+    let script = format!("#!/bin/bash\nexec {tested} \"$@\" --kubeconfig <(cat \"$BELLWETHER_KUBECONFIG\")\n");
     write_program(&binary, &script)?;
     lead(&SidecarOptions { binary, ..machine.options()? }).map(drop)
 }
@@ -177,7 +175,7 @@ fn an_operators_commands_run_the_credential_plugin_and_never_show_its_token() ->
     machine.kubeconfig["users"][0]["user"] = json!({"exec": plugin});
     let (kubeconfig, folder) = (machine.save()?, machine.folder.path());
     let expect = |subcommand: &str, code: i32, words: &str| {
-        let mut command = std::process::Command::new(BINARY);
+        let mut command = std::process::Command::new(support::program());
         command.env_clear().env("BELLWETHER_TIMEOUT", "1m").args([subcommand, "--lock=lease", "--election=test"]);
         let output = command.args(["--kubeconfig", &kubeconfig, "--namespace", &machine.namespace]).output()?;
         let said = String::from_utf8([output.stdout, output.stderr].concat())?;
@@ -223,7 +221,7 @@ mod slow {
         kubeconfig["users"][0]["user"] = json!({"exec": {"command": file("plugin")}});
         fs::write(file("config"), kubeconfig.to_string())?;
 
-        let mut status = Command::new(BINARY);
+        let mut status = Command::new(support::program());
         status.args(["status", "--lock=lease", "--election=test", "--timeout=1m", "--kubeconfig"]).arg(file("config"));
         support::tools::run_command(status, "")?;
         assert_eq!(fs::read_to_string(file("plugin.runs"))?, "\n");

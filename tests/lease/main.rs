@@ -3,8 +3,6 @@
 mod client_go;
 mod crowd;
 mod elections;
-mod fixture;
-mod jobs;
 mod kubeconfig;
 mod refusals;
 

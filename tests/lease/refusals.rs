@@ -2,7 +2,6 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -18,10 +17,10 @@ use bellwether_types::ids::{Identity, Server};
 use bellwether_types::records::Unchanged;
 use serde_json::{Value, json};
 use support::kubernetes::Content;
+use support::replicas::Replicas;
+use support::replicas::lease::LONG;
 use support::{PATIENCE, wait_for};
 use tempfile::TempDir;
-
-use crate::fixture::{Election, LONG};
 
 const ALL_RIGHTS: &str =
     "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update, delete]}]";
@@ -32,7 +31,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(4);
 
 #[test]
 fn a_full_quota_gets_one_advice_and_nobody_gives_up() -> Result<()> {
-    let mut election = Election::shared(&LONG)?;
+    let mut election = Replicas::on_a_lease(&LONG)?;
     election.grant(ALL_RIGHTS)?;
     let namespace = election.namespace.clone();
     let wait_for_refusal = |words: &str| {
@@ -52,7 +51,7 @@ fn a_full_quota_gets_one_advice_and_nobody_gives_up() -> Result<()> {
     set_status(json!({"used": none}))?;
     wait_for_refusal("exceeded quota")?;
 
-    election.join("web-0", &[])?;
+    election.join_in_pod("web-0", &[])?;
     let sidecar = election.sidecar("web-0")?;
     let refusal_of = |target| {
         let mut said = String::new();
@@ -99,8 +98,8 @@ fn a_job_in_a_missing_namespace_is_told_so() -> Result<()> {
 fn a_job_obeys_retry_after() -> Result<()> {
     let server = BusyServer::start()?;
     server.state().refuses_next = true;
-    let mut once = Command::new(env!("CARGO_BIN_EXE_bellwether"));
-    once.env_clear().args(["once", "nightly", "--every=24h", "--wait=2m"]).args(server.flags());
+    let mut once = support::bellwether();
+    once.args(["once", "nightly", "--every=24h", "--wait=2m"]).args(server.flags());
     let output = once.args(["--", "/bin/echo", "ran"]).output()?;
     ensure!(output.status.success() && output.stdout == b"ran\n", "{output:?}");
     let asked = server.state().asked.clone();

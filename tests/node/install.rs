@@ -53,7 +53,7 @@ fn after_an_uninstall_nothing_is_left(scenario: &Scenario) -> Result<()> {
     // The job and the epoch of a lock leave a Lease each. The second election has the same name, and another Lease.
     for lease in ["demo-bellwether", "demo-bellwether-2"] {
         for command in [["once", "db_dump", "--every=24h"], ["lock", "import", "--epoch=1"]] {
-            let mut bellwether = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+            let mut bellwether = Command::new(support::program());
             bellwether.args(command).args(["--lock=lease", "--election=demo-bellwether", "--lease-name", lease]);
             bellwether.args(["--namespace", &scenario.namespace, "--kubeconfig"]).arg(scenario.kubeconfig());
             let output = bellwether.args(["--", "true"]).output()?;

@@ -54,7 +54,7 @@ pub fn first_example(readme: &Path, language: &str) -> Result<String> {
 /// Runs the example beside a new sidecar, until it has printed all these texts.
 pub fn prints(mut example: Command, program: &Path, texts: &[&str]) -> Result<()> {
     let (store, folder) = (LockStore::file()?, TempDir::new()?);
-    let sidecar = Sidecar::start(&store.sidecar(program, "one"))?;
+    let sidecar = Sidecar::start(&store.sidecar_of(program, "one"))?;
     let output = folder.path().join("output");
     let file = File::create(&output)?;
     example.env("BELLWETHER_API", format!("http://{}", sidecar.http())).stderr(file.try_clone()?).stdout(file);

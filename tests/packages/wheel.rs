@@ -63,8 +63,8 @@ fn pip_installs_a_program_that_elects_a_leader_and_removes_all_of_it() -> Result
     }
 
     let (store, program) = (LockStore::file()?, root.join("bin/bellwether"));
-    let (mut one, term) = Sidecar::start_leader(&store.sidecar(&program, "one"))?;
-    let two = Sidecar::start_standby(&store.sidecar(&program, "two"), "one")?;
+    let (mut one, term) = Sidecar::start_leader(&store.sidecar_of(&program, "one"))?;
+    let two = Sidecar::start_standby(&store.sidecar_of(&program, "two"), "one")?;
     one.kill9()?;
     ensure!(two.wait_until_leading()? > term);
     drop(two);

@@ -17,7 +17,7 @@ pub struct LeaderAndStandby {
 
 /// A sidecar of the election `default/web`, with the shortest lease that etcd grants by default.
 fn options(identity: &str, etcd: &EtcdServer) -> SidecarOptions {
-    let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &[etcd.endpoint()]);
+    let mut options = SidecarOptions::new(identity, &[etcd.endpoint()]);
     "web".clone_into(&mut options.election);
     options.with(&["--namespace", "default", "--lease-ttl", "2s"])
 }

@@ -49,7 +49,7 @@ impl PodSettings<'_> {
 
 /// The binary, without environment variables that configure an election.
 pub fn bellwether() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut command = Command::new(support::program());
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("BELLWETHER_") || text.starts_with("ELECTOR_") {

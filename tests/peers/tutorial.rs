@@ -22,7 +22,7 @@ const SETTLED: &str = "(for log in ${b:+b.log} ${c:+c.log}; do grep registered $
 fn the_commands_of_the_tutorial_print_what_it_shows() -> Result<()> {
     lab::inside(async || {
         let (_network, folder) = (Lab::new()?, TempDir::new()?);
-        symlink(env!("CARGO_BIN_EXE_bellwether"), folder.path().join("bellwether"))?;
+        symlink(support::program(), folder.path().join("bellwether"))?;
         symlink(etcd_binary()?, folder.path().join("etcd"))?;
         let folder = folder.path().display();
         let environment = [
@@ -40,7 +40,7 @@ fn the_commands_of_the_tutorial_print_what_it_shows() -> Result<()> {
 #[test]
 fn the_request_of_the_readme_acts_only_on_the_leader() -> Result<()> {
     let store = LockStore::file()?;
-    let options = |name| store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&["--lease-ttl", "1h"]);
+    let options = |name| store.sidecar(name).with(&["--lease-ttl", "1h"]);
     let (leader, _term) = Sidecar::start_leader(&options("a"))?;
     let standby = Sidecar::start_standby(&options("b"), "a")?;
     // A busy machine may need longer than the README allows.

@@ -10,9 +10,10 @@ use anyhow::Result;
 use nix::sys::signal::Signal;
 use support::certificates::Authority;
 use support::postgres::{DATABASE, PASSWORD, PgBouncer, PoolMode, Postgres, PostgresOptions, USER, url_of};
+use support::sidecar::on_postgres::{bare_sidecar, sidecar};
 use support::{Sidecar, SidecarOptions};
 
-use crate::harness::{bare_sidecar, leading, refused, run_logged_sql, sidecar};
+use crate::harness::{leading, refused, run_logged_sql};
 
 /// Writes a file with the permissions of a Secret in Kubernetes, and returns its path.
 fn write(folder: &Path, name: &str, text: &str) -> Result<String> {

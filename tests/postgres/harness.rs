@@ -2,46 +2,13 @@
 
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use support::postgres::{PASSWORD, Postgres, forget_pg_variables};
+use support::postgres::{PASSWORD, Postgres};
+use support::sidecar::on_postgres::bellwether;
 use support::{Process, Sidecar, SidecarOptions, wait_for};
 use tempfile::TempDir;
-
-/// The program under test.
-pub const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-/// A home folder without `.pgpass` and without certificates.
-const NO_HOME: &str = "/nonexistent";
-
-/// A sidecar of the election `test`, with neither a server nor a password.
-pub fn bare_sidecar(identity: &str) -> SidecarOptions {
-    SidecarOptions::new(BINARY, identity, &[]).with(&["--lock", "postgres"]).with_env("HOME", NO_HOME)
-}
-
-/// A sidecar of the election `test`, with the password of the ordinary user.
-pub fn sidecar(identity: &str, url: &str) -> SidecarOptions {
-    bare_sidecar(identity).with(&["--postgres-url", url]).with_env("PGPASSWORD", PASSWORD)
-}
-
-/// The program, without the settings of whoever runs the tests.
-pub fn bellwether() -> Command {
-    let mut command = Command::new(BINARY);
-    forget_pg_variables(&mut command);
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("BELLWETHER_")) {
-        command.env_remove(name);
-    }
-    command.env("HOME", NO_HOME).stdin(Stdio::null());
-    command
-}
-
-/// A start of the job `report`.
-pub fn once(url: &str, identity: &str, more: &[&str]) -> Command {
-    let mut command = bellwether();
-    command.args(["once", "report", "--lock", "postgres", "--election", "test", "--postgres-url", url]);
-    command.args(["--identity", identity]).args(more).env("PGPASSWORD", PASSWORD).stderr(Stdio::piped());
-    command
-}
 
 /// A shell script under the lock `migrate`, without a sidecar and without a limit of the wait.
 pub(crate) fn lock(url: &str, script: &str) -> Command {

@@ -1,4 +1,4 @@
-//! Elections and jobs with `--lock postgres`, on real servers.
+//! Elections with `--lock postgres`, on real servers.
 
 #![expect(
     clippy::panic_in_result_fn,
@@ -7,7 +7,6 @@
 
 mod connecting;
 pub mod harness;
-mod jobs;
 mod neighbours;
 mod passing_faults;
 mod poolers;

@@ -3,8 +3,9 @@
 use anyhow::Result;
 use support::Sidecar;
 use support::postgres::{Postgres, PostgresOptions, USER};
+use support::sidecar::on_postgres::{once, sidecar};
 
-use crate::harness::{leading, once, refused, run_logged_sql, sidecar};
+use crate::harness::{leading, refused, run_logged_sql};
 
 const WAITS_FOR_REPLICA: &str = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
 

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use support::postgres::{PASSWORD, Postgres, PostgresOptions, USER, url_of};
+use support::sidecar::on_postgres::{bellwether, sidecar};
 use support::{Moment, Sidecar, wait_for, wait_until};
 
-use crate::harness::{LockRun, bellwether, leading, lock, sidecar};
+use crate::harness::{LockRun, leading, lock};
 
 #[test]
 fn waiters_outlast_a_synchronous_replica_server_that_is_away_and_say_why() -> Result<()> {

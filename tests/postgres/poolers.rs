@@ -7,9 +7,10 @@ use std::thread;
 
 use anyhow::{Result, ensure};
 use support::postgres::{PASSWORD, Postgres, url_of};
+use support::sidecar::on_postgres::{bellwether, once, sidecar};
 use support::{Sidecar, wait_for};
 
-use crate::harness::{LockRun, bellwether, lock, once, sidecar};
+use crate::harness::{LockRun, lock};
 
 /// Takes its server back at the end of each transaction, as Supavisor does. A client that has sent more by then loses it.
 struct Pooler {

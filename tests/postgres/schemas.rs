@@ -2,9 +2,10 @@
 
 use anyhow::{Context as _, Result};
 use support::postgres::{DATABASE, PASSWORD, PgBouncer, PoolMode, Postgres, USER};
+use support::sidecar::on_postgres::{bellwether, once, sidecar};
 use support::{Process, wait_for};
 
-use crate::harness::{LockRun, bellwether, leading, lock, once, refused, run_logged_sql, sidecar};
+use crate::harness::{LockRun, leading, lock, refused, run_logged_sql};
 
 const HAS_SCHEMA: &str = "SELECT to_regnamespace('bellwether') IS NOT NULL";
 const SECOND_TABLE: &str = "public.bellwether has rows of this election";

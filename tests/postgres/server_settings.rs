@@ -5,9 +5,10 @@ use std::fs;
 use anyhow::Result;
 use nix::sys::signal::Signal;
 use support::postgres::{PASSWORD, PgBouncer, PoolMode, Postgres, USER};
+use support::sidecar::on_postgres::{bellwether, once, sidecar};
 use support::{Sidecar, wait_for};
 
-use crate::harness::{LockRun, bellwether, lock, once, sidecar};
+use crate::harness::{LockRun, lock};
 
 const SETTINGS: [&str; 21] = [
     "quote_all_identifiers = on",

@@ -3,9 +3,10 @@
 use anyhow::Result;
 use support::Sidecar;
 use support::postgres::{DATABASE, PASSWORD, PgBouncer, PoolMode, Postgres, USER};
+use support::sidecar::on_postgres::{bellwether, once, sidecar};
 use support::tools::run_command;
 
-use crate::harness::{bellwether, leading, once, refused, run_logged_sql, sidecar};
+use crate::harness::{leading, refused, run_logged_sql};
 
 const SCHEMAS: &str = "SELECT string_agg(schemaname, ' ' ORDER BY schemaname) FROM pg_tables WHERE tablename = 'bellwether' AND schemaname !~ '^pg_'";
 const JOB: [&str; 5] = ["--every", "24h", "--", "echo", "ran"];

@@ -6,7 +6,7 @@ use support::{Sidecar, SidecarOptions, wait_for};
 
 /// No lease ends during the test.
 fn options(store: &LockStore, election: &str, name: &str) -> SidecarOptions {
-    let options = store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&["--lease-ttl", "1h"]);
+    let options = store.sidecar(name).with(&["--lease-ttl", "1h"]);
     SidecarOptions { election: election.to_owned(), ..options }
 }
 

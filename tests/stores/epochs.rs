@@ -1,6 +1,5 @@
 //! The pair (epoch, term) of a named lock, if its users have different epochs.
 
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -11,7 +10,6 @@ use support::{PATIENCE, Sidecar, SidecarOptions, wait_for};
 
 use crate::status::status;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const KEY: &str = "/bellwether/default/epochs:locks/epoch";
 
 /// The exit code, the epoch that the command has got, and the messages.
@@ -26,8 +24,8 @@ fn lock_with<'a>(
     flags: &[&str],
     variables: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Result<Outcome> {
-    let mut command = Command::new(BINARY);
-    command.env_clear().envs(variables);
+    let mut command = support::bellwether();
+    command.envs(variables);
     command.args(["lock", "migrate", "--election", "epochs", "--lease-ttl", "60s"]).args(store.arguments()).args(flags);
     let output = command.args(["--", "/bin/sh", "-c", "printf $BELLWETHER_EPOCH"]).output()?;
     Ok((output.status.code(), String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?))
@@ -38,7 +36,7 @@ fn take(sidecar: &Sidecar, name: &str) -> Result<()> {
 }
 
 pub async fn check(store: &LockStore, kind: Lock) -> Result<()> {
-    let options = store.sidecar(BINARY, "a").with(&["--epoch", "1", "--lease-ttl", "60s"]);
+    let options = store.sidecar("a").with(&["--epoch", "1", "--lease-ttl", "60s"]);
     let (mut sidecar, _) = Sidecar::start_leader(&SidecarOptions { election: "epochs".into(), ..options })?;
     if let Ok(etcd) = store.etcd() {
         let is_noted = async {
@@ -91,7 +89,7 @@ async fn a_sidecar_names_the_grants_that_it_lacks_beside_the_lock_key() -> Resul
     let mut etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
     etcd.add_user("web", "secret-of-web", "/bellwether/default/epochs/").await?;
     etcd.enable_auth().await?;
-    let options = SidecarOptions::new(BINARY, "a", &[etcd.endpoint()])
+    let options = SidecarOptions::new("a", &[etcd.endpoint()])
         .with(&["--etcd-user", "web", "--epoch", "1", "--lease-ttl", "60s", "--never-lead"])
         .with_env("BELLWETHER_ETCD_PASSWORD", "secret-of-web");
     let sidecar = Sidecar::start(&SidecarOptions { election: "epochs".into(), ..options })?;

@@ -6,7 +6,7 @@ use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, wait_for};
 
 fn join(store: &LockStore, identity: &str) -> Result<Sidecar> {
-    Sidecar::start(&store.sidecar(env!("CARGO_BIN_EXE_bellwether"), identity))
+    Sidecar::start(&store.sidecar(identity))
 }
 
 fn own_all_shards(sidecar: &Sidecar) -> Result<()> {

@@ -5,7 +5,7 @@ use support::sidecar::LockStore;
 use support::{Sidecar, SidecarOptions};
 
 fn options(store: &LockStore, name: &str, job: &str) -> SidecarOptions {
-    let options = store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with_env("BELLWETHER_POD_JOB", job);
+    let options = store.sidecar(name).with_env("BELLWETHER_POD_JOB", job);
     SidecarOptions { election: "job-pods".to_owned(), ..options }
 }
 

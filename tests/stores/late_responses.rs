@@ -6,13 +6,10 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use support::etcd::EtcdOptions;
 use support::process::Process;
 use support::proxy::{Direction, Flow};
 use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, SidecarOptions, Wait};
-
-use crate::status::PROGRAM;
 
 const WAIT: Wait = Wait::SELDOM.every(Duration::from_millis(500));
 
@@ -32,8 +29,7 @@ impl Trial<'_> {
         flags.push(format!("--lease-ttl={}", self.lease_ttl));
         let flags: Vec<_> = flags.iter().map(String::as_str).collect();
         let election = |name| format!("{name}-{}", self.delay.as_millis());
-        let options =
-            |name| SidecarOptions { election: election(name), ..SidecarOptions::new(PROGRAM, name, &[]).with(&flags) };
+        let options = |name| SidecarOptions { election: election(name), ..SidecarOptions::new(name, &[]).with(&flags) };
         let (leader, _) = Sidecar::start_leader(&options("old"))?;
         proxy.set(Direction::ToClient, Flow::Delay(self.delay));
         let (api, own) = (format!("--api=http://{}", leader.http()), election("commands"));
@@ -58,7 +54,7 @@ impl Trial<'_> {
     }
 
     fn runs(&self, subcommand: &[&str], flags: &[&str]) -> Result<()> {
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(support::program());
         // A skipped job exits with 0.
         let work = format!("sleep {}; exit 42", self.seconds);
         command.env_clear().args(subcommand).args(flags).args(["--", "/bin/sh", "-c", &work]);
@@ -83,7 +79,7 @@ mod slow {
 
     /// A renewal in etcd and each start take several attempt timeouts. The lease leaves room for a busy machine.
     async fn check(lock: Lock) -> Result<()> {
-        let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+        let store = LockStore::start(lock).await?;
         let trial = Trial { store: &store, delay: Duration::from_millis(2600), lease_ttl: "45s", seconds: "0" };
         let failures = trial.failures()?;
         ensure!(failures.is_empty(), "{}", failures.join("\n"));
@@ -93,25 +89,25 @@ mod slow {
     /// The check of the successor takes longer than an ordinary HTTP request may.
     #[tokio::test]
     async fn a_leader_hands_over_through_a_slow_store() -> Result<()> {
-        let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let store = LockStore::start(Lock::Postgres).await?;
         let (flags, proxy) = store.behind_proxy()?;
         let flags: Vec<_> = flags.iter().map(String::as_str).chain(["--lease-ttl=60s"]).collect();
-        let options = |name| SidecarOptions::new(PROGRAM, name, &[]).with(&flags);
+        let options = |name| SidecarOptions::new(name, &[]).with(&flags);
         let (leader, _) = Sidecar::start_leader(&options("one"))?;
         let standby = Sidecar::start_standby(&options("two"), "one")?;
         proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(1500)));
         WAIT.until("a slow renewal", || Ok(leader.metric("bellwether_renewal_duration_seconds_sum")? >= Some(1.5)))?;
         let api = format!("--api={}", leader.http());
-        ensure!(Command::new(PROGRAM).args(["resign", "--to=two", &api]).status()?.success());
+        ensure!(Command::new(support::program()).args(["resign", "--to=two", &api]).status()?.success());
         standby.wait_until_leading().map(drop)
     }
 
     #[tokio::test]
     async fn no_run_begins_whose_client_would_not_learn_of_it() -> Result<()> {
-        let store = LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
+        let store = LockStore::start(Lock::Etcd).await?;
         let (flags, proxy) = store.behind_proxy()?;
         let flags: Vec<_> = flags.iter().map(String::as_str).collect();
-        let (sidecar, _) = Sidecar::start_leader(&SidecarOptions::new(PROGRAM, "one", &[]).with(&flags))?;
+        let (sidecar, _) = Sidecar::start_leader(&SidecarOptions::new("one", &[]).with(&flags))?;
         let post = |path: &str| anyhow::Ok(sidecar.request("POST", path, &[("content-length", "0")])?.status);
         let run = "11111111-1111-4111-8111-111111111111";
         // With the first delay, the client leaves before the write. With the second, no repeated request could succeed.
@@ -136,7 +132,7 @@ mod slow {
     /// The two create the table, and claim, at the same moment. So each also waits for commits of the other.
     #[tokio::test]
     async fn free_locks_are_taken_without_a_wait_although_each_commit_is_overdue() -> Result<()> {
-        let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let store = LockStore::start(Lock::Postgres).await?;
         let _replica = store.postgres()?.slow_replica(Duration::from_secs(3))?;
         let trial = Trial { store: &store, delay: Duration::ZERO, lease_ttl: "15s", seconds: "0" };
         let run = |name| trial.runs(&["lock", name, "--wait=0s", "--election=two"], &store.arguments());
@@ -167,7 +163,7 @@ mod soak {
     use super::*;
 
     async fn check(lock: Lock) -> Result<()> {
-        let store = &LockStore::start(lock, EtcdOptions::fast()).await?;
+        let store = &LockStore::start(lock).await?;
         let play =
             |millis| Trial { store, delay: Duration::from_millis(millis), lease_ttl: "15s", seconds: "20" }.failures();
         let trials = thread::scope(|scope| {
@@ -194,7 +190,7 @@ mod soak {
 
     #[tokio::test]
     async fn the_commits_of_postgres() -> Result<()> {
-        let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let store = LockStore::start(Lock::Postgres).await?;
         let _replica = store.postgres()?.slow_replica(Duration::from_secs(3))?;
         let failures = Trial { store: &store, delay: Duration::ZERO, lease_ttl: "15s", seconds: "20" }.failures()?;
         ensure!(failures.is_empty(), "{}", failures.join("\n"));

@@ -26,12 +26,11 @@ mod workers;
 use std::sync::Arc;
 
 use anyhow::Result;
-use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use tokio::task::spawn_blocking;
 
 async fn keeps_the_contract(lock: Lock) -> Result<()> {
-    let store = Arc::new(LockStore::start(lock, EtcdOptions::fast()).await?);
+    let store = Arc::new(LockStore::start(lock).await?);
     model::check_capabilities(&store, lock)?;
     set_up::check_empty_store(&store, lock).await?;
     status::check(&store, lock)?;

@@ -9,7 +9,6 @@ use support::sidecar::LockStore;
 use support::{Sidecar, wait_for};
 use tempfile::TempDir;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const NAME: &str = "db/\"é\" 1+1";
 /// It ends when the file `go` exists.
 const MIGRATION: &str = r#"echo "begin $BELLWETHER_TERM" >> book; until [ -e go ]; do sleep 0.02; done; echo "end $BELLWETHER_TERM" >> book; exit $0"#;
@@ -17,12 +16,12 @@ const MIGRATION: &str = r#"echo "begin $BELLWETHER_TERM" >> book; until [ -e go 
 /// Three machines start the same migration at once: one after the other, each with its own exit code.
 pub fn check(store: &LockStore) -> Result<()> {
     let folder = TempDir::new()?;
-    let sidecar = Sidecar::start(&store.sidecar(BINARY, "a").with(&["--lease-ttl", "60s"]))?;
+    let sidecar = Sidecar::start(&store.sidecar("a").with(&["--lease-ttl", "60s"]))?;
     let api = format!("http://{}", sidecar.http());
     let (direct, through) =
         ([&["--election", "test", "--lease-ttl", "60s"], &store.arguments()[..]].concat(), ["--api", &api]);
     let lock = |way: &[&str], more: &[&str]| {
-        let mut command = Command::new(BINARY);
+        let mut command = Command::new(support::program());
         command.args(["lock", NAME]).args(way).args(more).current_dir(&folder);
         Process::spawn(command)
     };

@@ -7,12 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
-use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::{Direction, Flow, NameServer, Proxy, Sidecar, SidecarOptions, lab, tools, wait_for};
 use tempfile::NamedTempFile;
-
-use crate::status::PROGRAM;
 
 /// The API server's certificate has this name, and the other stores accept any.
 const NAME: &str = "kubernetes.default.svc";
@@ -26,7 +23,7 @@ fn by_name(arguments: &[String], address: SocketAddr) -> Result<SidecarOptions> 
     if let Some(kubeconfig) = arguments.iter().skip_while(|flag| *flag != "--kubeconfig").nth(1) {
         fs::write(kubeconfig, rename(&fs::read_to_string(kubeconfig)?))?;
     }
-    let options = SidecarOptions::new(PROGRAM, "one", &[]).with_env("NO_PROXY", "*");
+    let options = SidecarOptions::new("one", &[]).with_env("NO_PROXY", "*");
     Ok(SidecarOptions { arguments: arguments.iter().map(rename).collect(), ..options })
 }
 
@@ -50,7 +47,7 @@ async fn connects_and_follows_the_name(lock: Lock) -> Result<()> {
     // An API server starts only on a machine with a default route.
     let network = "link set lo up\naddress add 192.0.2.1/32 dev lo\nroute add default dev lo\n";
     tools::run(&tools::program("ip")?, &["-batch", "-"], network)?;
-    let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+    let store = LockStore::start(lock).await?;
     tools::run(&tools::program("mount")?, &["--bind", &path, "/etc/resolv.conf"], "")?;
     let has_moved = Arc::new(AtomicBool::new(false));
     let is_new = Arc::clone(&has_moved);
@@ -79,7 +76,7 @@ async fn keeps_to_the_first_address() -> Result<()> {
     let hosts = NamedTempFile::new()?;
     fs::write(&hosts, format!("{OLD} {NAME}\n{NEW} {NAME}\n"))?;
     tools::run(&tools::program("ip")?, &["link", "set", "lo", "up"], "")?;
-    let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+    let store = LockStore::start(Lock::Postgres).await?;
     tools::run(&tools::program("mount")?, &["--bind", &hosts.path().display().to_string(), "/etc/hosts"], "")?;
     let (arguments, proxy) = store.behind_proxy()?;
     let listen_on = |ip| Proxy::start_on((ip, proxy.address().port()).into(), proxy.address());

@@ -3,18 +3,16 @@
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, wait_for};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const WARNING: &str = "can answer a read with old data";
 
 #[tokio::test]
 async fn lock_and_once_warn_of_an_old_etcd_only_on_a_terminal_and_if_the_election_does() -> Result<()> {
-    let store = LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
+    let store = LockStore::start(Lock::Etcd).await?;
     let version = store.etcd()?.version().await?;
-    let sidecar = Sidecar::start(&store.sidecar(BINARY, "a").with(&["--log-level", "debug"]))?;
+    let sidecar = Sidecar::start(&store.sidecar("a").with(&["--log-level", "debug"]))?;
     let advice = || sidecar.log().into_iter().filter(|line| line.contains(&version)).collect::<String>();
     wait_for("the election's advice", || Ok(!advice().is_empty()))?;
     let expected = usize::from(advice().contains(WARNING));
@@ -23,7 +21,7 @@ async fn lock_and_once_warn_of_an_old_etcd_only_on_a_terminal_and_if_the_electio
     }
     for words in [&["lock", "migrate", "--lease-ttl", "60s"][..], &["once", "nightly", "--every", "24h"]] {
         let command = |election| {
-            let mut command = Command::new(BINARY);
+            let mut command = Command::new(support::program());
             command
                 .env_clear()
                 .args(words)

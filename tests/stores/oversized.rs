@@ -1,16 +1,12 @@
 //! Another program writes far more into the store than Bellwether ever does.
 
-use std::process::Command;
-use std::{env, fs};
+use std::fs;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use support::etcd::EtcdOptions;
 use support::kubernetes::Content;
 use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, figure, wait_for};
-
-use crate::status::PROGRAM;
 
 /// Near the most that etcd and the API server accept.
 const HUGE: usize = 1_100_000;
@@ -18,22 +14,17 @@ const HUGE: usize = 1_100_000;
 const SHOWN_BYTES_MAX: usize = 40_000;
 const KEY: &str = "/bellwether/default/test";
 
-/// `BELLWETHER_BIN` names another build, to compare figures.
-fn program() -> String {
-    env::var("BELLWETHER_BIN").unwrap_or_else(|_unset| PROGRAM.into())
-}
-
 /// The longest name of a candidate. The other program's values begin with it.
 fn name() -> String {
     "x".repeat(253)
 }
 
 fn start(store: &LockStore) -> Result<Sidecar> {
-    Sidecar::start(&store.sidecar(program(), &name()).with(&["--lease-ttl", "1h"]))
+    Sidecar::start(&store.sidecar(&name()).with(&["--lease-ttl", "1h"]))
 }
 
 fn output(arguments: &[&[&str]]) -> Result<String> {
-    let output = Command::new(program()).env_clear().args(arguments.concat()).output()?;
+    let output = support::bellwether().args(arguments.concat()).output()?;
     Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
 }
 
@@ -90,7 +81,7 @@ fn job(text: &str) -> Value {
 
 #[tokio::test]
 async fn in_etcd_huge_keys_and_values_are_shortened() -> Result<()> {
-    let store = LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
+    let store = LockStore::start(Lock::Etcd).await?;
     let (etcd, text) = (store.etcd()?, "x".repeat(HUGE / 10));
     let lease = etcd.any_client().await?.lease_grant(3600, None).await?.id();
     let candidate = json!({
@@ -106,7 +97,7 @@ async fn in_etcd_huge_keys_and_values_are_shortened() -> Result<()> {
 
 #[tokio::test]
 async fn in_a_queue_a_huge_name_is_shortened() -> Result<()> {
-    let store = LockStore::start(Lock::Queue, EtcdOptions::fast()).await?;
+    let store = LockStore::start(Lock::Queue).await?;
     let lease = store.etcd()?.any_client().await?.lease_grant(3600, None).await?.id();
     store.etcd()?.put(&format!("{KEY}/{lease:x}"), &"x".repeat(HUGE), lease).await?;
     another_holds_the_lock(&store)
@@ -114,7 +105,7 @@ async fn in_a_queue_a_huge_name_is_shortened() -> Result<()> {
 
 #[tokio::test]
 async fn in_a_lease_a_huge_holder_is_shortened_but_stays_in_the_store() -> Result<()> {
-    let store = LockStore::start(Lock::Lease, EtcdOptions::fast()).await?;
+    let store = LockStore::start(Lock::Lease).await?;
     write_record(&store)?;
     let (server, namespace) = store.api_server()?;
     let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/test");
@@ -132,7 +123,7 @@ async fn in_a_lease_a_huge_holder_is_shortened_but_stays_in_the_store() -> Resul
 
 #[tokio::test]
 async fn in_postgres_a_huge_holder_is_shortened_and_a_huge_record_is_refused() -> Result<()> {
-    let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+    let store = LockStore::start(Lock::Postgres).await?;
     write_record(&store)?;
     let postgres = store.postgres()?;
     postgres.sql(&format!(

@@ -12,12 +12,11 @@ use support::ports::free_loopback_address;
 use support::postgres::{PASSWORD, USER};
 use support::sidecar::{Lock, LockStore};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 const ELECTION: &str = "checked";
 
 fn run(store: &[impl AsRef<str>], more: &[&str], code: i32) -> Result<Checked> {
     let store: Vec<_> = store.iter().map(AsRef::as_ref).collect();
-    Checked::run(PROGRAM, &[&["--election", ELECTION, "--identity", "one"], &store, more], code)
+    Checked::run(&[&["--election", ELECTION, "--identity", "one"], &store, more], code)
 }
 
 pub async fn check_empty_store(store: &LockStore, lock: Lock) -> Result<()> {
@@ -36,7 +35,7 @@ pub async fn check_empty_store(store: &LockStore, lock: Lock) -> Result<()> {
 }
 
 pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
-    let mut options = store.sidecar(PROGRAM, "one").with(&["--lease-ttl", "30m"]);
+    let mut options = store.sidecar("one").with(&["--lease-ttl", "30m"]);
     ELECTION.clone_into(&mut options.election);
     let leader = Sidecar::start(&options)?;
     leader.wait_until_leading()?;
@@ -52,7 +51,7 @@ pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
         let slow_stop = ["--lease-ttl=1h", "--keepalive-interval=1m", "--stop-timeout=30m", "--", "/bin/true"];
         run(&store.arguments(), &slow_stop, 1)?.has("failed", "election", "lower --stop-timeout")?;
         a_role_that_cannot_write_fails(store)?;
-        let mut command = std::process::Command::new(PROGRAM);
+        let mut command = std::process::Command::new(support::program());
         command.env_clear().args(["lock", "import", "--election", ELECTION, "--lease-ttl=1m"]).args(store.arguments());
         assert!(command.args(["--", "/bin/true"]).status()?.success());
         run(&store.arguments(), &[], 0)?.has("warning", "election", "named locks keep to 15s")?;
@@ -109,7 +108,7 @@ async fn check_finds_what_keeps_a_user_of_etcd_from_leading() -> Result<()> {
 
 #[tokio::test]
 async fn a_lock_key_without_a_lease_fails_the_check_of_a_candidate_with_the_fix() -> Result<()> {
-    let store = LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
+    let store = LockStore::start(Lock::Etcd).await?;
     let key = format!("/bellwether/default/{ELECTION}");
     store.etcd()?.put(&key, "maintenance", 0).await?;
     run(&store.arguments(), &[], 1)?.has("failed", "election", &format!("etcdctl del {key}"))?;

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use support::etcd::EtcdOptions;
 use support::ports::free_loopback_address;
 use support::sidecar::{Lock, LockStore};
 use support::wall_clock::WallClock;
 use support::{Sidecar, SidecarOptions, Wait};
 
-use crate::status::{PROGRAM, status, status_of, table, table_of, wait_until_listed};
+use crate::status::{status, status_of, table, table_of, wait_until_listed};
 
 const REMEDY: &str = "end the wait with: bellwether force-release";
 /// Each look starts a process.
@@ -21,11 +20,11 @@ const WAIT: Wait = Wait::SELDOM.every(Duration::from_secs(2));
 fn with_long_lease(store: &LockStore, name: &str) -> Result<SidecarOptions> {
     let port = free_loopback_address()?.to_string();
     let flags = ["--lease-ttl", "1h", "--failover-time", "3s", "--heartbeat-port", &port, "--advertise", "127.0.0.1"];
-    Ok(store.sidecar(PROGRAM, name).with(&flags))
+    Ok(store.sidecar(name).with(&flags))
 }
 
 async fn only_a_holder_that_has_stopped_renewing_is_silent(lock: Lock) -> Result<()> {
-    let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+    let store = LockStore::start(lock).await?;
     let clock = WallClock::new()?;
     clock.set_ahead_by(-7_200_000)?;
     let slow = with_long_lease(&store, "slow")?.with(&["--keepalive-interval", "10m"]);
@@ -64,7 +63,7 @@ async fn only_a_holder_that_has_stopped_renewing_is_silent(lock: Lock) -> Result
 
 #[tokio::test]
 async fn the_wait_after_a_restart_of_postgres_is_explained() -> Result<()> {
-    let mut store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+    let mut store = LockStore::start(Lock::Postgres).await?;
     let (mut leader, _) = Sidecar::start_leader(&with_long_lease(&store, "one")?)?;
     leader.signal(nix::sys::signal::Signal::SIGTERM)?;
     leader.wait_exit()?;
@@ -88,12 +87,13 @@ async fn the_wait_after_a_restart_of_postgres_is_explained() -> Result<()> {
 #[test]
 fn a_frozen_holder_of_a_file_is_silent() -> Result<()> {
     let store = LockStore::file()?;
-    let (mut leader, _) = Sidecar::start_leader(&store.sidecar(PROGRAM, "one").with(&["--lease-ttl", "3s"]))?;
+    let (mut leader, _) = Sidecar::start_leader(&store.sidecar("one").with(&["--lease-ttl", "3s"]))?;
     leader.freeze()?;
     WAIT.until("the silence", || Ok(table(&store, &["--election", "test"])?.1.contains("one (silent)")))?;
-    let checked = Command::new(PROGRAM).args(["check", "--election", "test"]).args(store.arguments()).output()?;
+    let checked =
+        Command::new(support::program()).args(["check", "--election", "test"]).args(store.arguments()).output()?;
     assert!(String::from_utf8(checked.stdout)?.contains("one holds the lock, but has not renewed it"));
-    let observer = Sidecar::start_in_line(&store.sidecar(PROGRAM, "two").with(&["--never-lead"]))?;
+    let observer = Sidecar::start_in_line(&store.sidecar("two").with(&["--never-lead"]))?;
     let (code, said) = table_of(&observer, &["--require-leader"])?;
     assert!(code == 1 && said.contains("one (silent)"), "{said}");
     Ok(())

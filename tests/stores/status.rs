@@ -1,21 +1,16 @@
 //! `bellwether status` on every store.
 
-use std::process::Command;
-
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use support::etcd::EtcdOptions;
 use support::ports::free_loopback_address;
 use support::sidecar::{Lock, LockStore};
 use support::wall_clock::WallClock;
 use support::{Sidecar, Wait};
 
-pub const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
-
 /// The exit code and stdout.
 fn run(arguments: &[&[&str]]) -> Result<(i32, String)> {
-    let mut command = Command::new(PROGRAM);
-    command.env_clear().args(arguments.concat());
+    let mut command = support::bellwether();
+    command.args(arguments.concat());
     if arguments[0][0] == "status" {
         // A variable of another store must not keep it from reading.
         let is_etcd = arguments.concat().contains(&"--etcd-endpoints");
@@ -51,7 +46,7 @@ pub fn wait_until_listed(store: &LockStore, standby: &str) -> Result<()> {
 
 pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
     an_election_that_does_not_exist_is_missing(store).context("missing")?;
-    let start = |name| Sidecar::start(&store.sidecar(PROGRAM, name).with(&["--lease-ttl", "1h"]));
+    let start = |name| Sidecar::start(&store.sidecar(name).with(&["--lease-ttl", "1h"]));
     let leader = start("one")?;
     leader.wait_until_leading()?;
     let since = the_store_names_the_leader(store, &leader, lock).context("leader")?;
@@ -116,9 +111,8 @@ fn all_lists_the_elections_with_their_leaders_and_jobs(store: &LockStore) -> Res
 #[test]
 fn a_sidecar_shows_the_error_of_its_probe_without_the_query() -> Result<()> {
     let (store, closed) = (LockStore::file()?, free_loopback_address()?);
-    let sidecar = Sidecar::start(
-        &store.sidecar(PROGRAM, "one").with(&["--app-health", &format!("http://{closed}/?key=secret")]),
-    )?;
+    let sidecar =
+        Sidecar::start(&store.sidecar("one").with(&["--app-health", &format!("http://{closed}/?key=secret")]))?;
     let cause = format!("(--app-health): cannot connect to {closed}");
     Wait::SELDOM.until("the cause", || Ok(table_of(&sidecar, &[])?.1.contains(&cause)))?;
     assert!(!status_of(&sidecar)?.to_string().contains("secret"));
@@ -130,11 +124,11 @@ fn a_job_is_overdue_after_one_and_a_half_intervals() -> Result<()> {
     let (store, clock) = (LockStore::file()?, WallClock::new()?);
     for (job, hours_ago) in [("a", 35), ("b", 37)] {
         clock.set_ahead_by(-hours_ago * 3_600_000)?;
-        let mut once = Command::new(PROGRAM);
-        once.env_clear().envs(clock.environment()).args(["once", job, "--election", "test", "--every", "24h"]);
+        let mut once = support::bellwether();
+        once.envs(clock.environment()).args(["once", job, "--election", "test", "--every", "24h"]);
         ensure!(once.args(store.arguments()).args(["--", "/bin/true"]).status()?.success());
     }
-    let (sidecar, _) = Sidecar::start_leader(&store.sidecar(PROGRAM, "one"))?;
+    let (sidecar, _) = Sidecar::start_leader(&store.sidecar("one"))?;
     for (_, said) in [table(&store, &["--election", "test"])?, table(&store, &["--all"])?, table_of(&sidecar, &[])?] {
         let runs = said.lines().filter(|line| line.contains("exit code 0"));
         assert_eq!(runs.map(|line| line.contains("overdue")).collect::<Vec<_>>(), [false, true], "{said}");
@@ -145,8 +139,8 @@ fn a_job_is_overdue_after_one_and_a_half_intervals() -> Result<()> {
 #[test]
 fn a_dead_standby_of_a_folder_is_not_listed() -> Result<()> {
     let store = LockStore::file()?;
-    let (leader, _) = Sidecar::start_leader(&store.sidecar(PROGRAM, "one").with(&["--lease-ttl", "1h"]))?;
-    let mut standby = Sidecar::start(&store.sidecar(PROGRAM, "two"))?;
+    let (leader, _) = Sidecar::start_leader(&store.sidecar("one").with(&["--lease-ttl", "1h"]))?;
+    let mut standby = Sidecar::start(&store.sidecar("two"))?;
     wait_until_listed(&store, "two")?;
     standby.kill9()?;
     for report in [status(&store, &["--election", "test"])?, status_of(&leader)?] {
@@ -157,12 +151,12 @@ fn a_dead_standby_of_a_folder_is_not_listed() -> Result<()> {
 
 #[tokio::test]
 async fn a_raised_lease_and_a_dead_holder_of_a_named_lock_are_reported() -> Result<()> {
-    let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+    let store = LockStore::start(Lock::Postgres).await?;
     let flags = ["lock", "migrate", "--election", "raised", "--lease-ttl", "60s"];
     assert_eq!(run(&[&flags, &store.arguments(), &["--", "/bin/true"]])?.0, 0);
     let said = table(&store, &["--election", "raised"])?.1;
     assert!(said.contains("named locks keep to 15s"), "{said}");
-    let (mut holder, _) = Sidecar::start_leader(&store.sidecar(PROGRAM, "one").with(&["--lease-ttl", "3s"]))?;
+    let (mut holder, _) = Sidecar::start_leader(&store.sidecar("one").with(&["--lease-ttl", "3s"]))?;
     Wait::SELDOM
         .until("the lock", || Ok(holder.request("POST", "/locks/a?owner=a&valid_for=1h", &[])?.status == 200))?;
     holder.kill9()?;

@@ -11,7 +11,7 @@ use support::{Sidecar, SidecarOptions, wait_for, wait_for_some};
 const TIMINGS: [&str; 4] = ["--lease-ttl", "10s", "--keepalive-interval", "1s"];
 
 fn options(store: &LockStore, election: &str, name: &str) -> SidecarOptions {
-    SidecarOptions { election: election.to_owned(), ..store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name) }
+    SidecarOptions { election: election.to_owned(), ..store.sidecar(name) }
 }
 
 /// Waits for the verdict on the term of `former`, and checks that `/status`, the log and the counter agree on it.

@@ -18,7 +18,6 @@ use support::sidecar::{Lock, LockStore};
 use support::{PATIENCE, Process, Sidecar, Wait, WallClock, wait_for};
 use tempfile::TempDir;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const ELECTION: &str = "waiting";
 const HOLDER: &str = "touch held; until [ -e go ]; do sleep 0.02; done";
 const LEASE: Duration = Duration::from_secs(4);
@@ -35,7 +34,7 @@ impl<'a> Commands<'a> {
     }
 
     fn lock(&self, flags: &[&str], script: &str) -> Command {
-        let mut command = Command::new(BINARY);
+        let mut command = Command::new(support::program());
         command.args(["lock", "import"]).args(&self.store).args(flags).args(["--", "/bin/sh", "-c", script]);
         command.current_dir(&self.folder).stdin(Stdio::null());
         command
@@ -116,8 +115,8 @@ fn takes_the_lock_of_a_dead_holder_whose_clock_was_ahead(store: &LockStore, cont
 
 /// The server writes a release to its disk a moment later. If one of its processes is killed, it recovers as the same server.
 async fn lose_a_release(control: Option<&str>) -> Result<Trial> {
-    let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
-    let (server, options) = (store.postgres()?, store.sidecar(BINARY, "a").with(&["--lease-ttl", "9s"]));
+    let store = LockStore::start(Lock::Postgres).await?;
+    let (server, options) = (store.postgres()?, store.sidecar("a").with(&["--lease-ttl", "9s"]));
     let sidecar =
         Sidecar::start_in_line(&control.iter().fold(options, |it, name| it.with_env("BELLWETHER_SABOTAGE", name)))?;
     let writer =
@@ -156,7 +155,7 @@ mod soak {
 
     /// Four workers take the lock again and again. Returns how many turns a waiter has missed that is 100 ms further from etcd.
     async fn turns_before_a_distant_waiter(turn: &str, control: Option<&str>) -> Result<usize> {
-        let store = LockStore::start(Lock::Etcd, EtcdOptions::default()).await?;
+        let store = LockStore::start_with(Lock::Etcd, EtcdOptions::default()).await?;
         let proxy = Proxy::start(store.etcd()?.endpoint().trim_start_matches("http://").parse()?)?;
         for direction in [Direction::ToServer, Direction::ToClient] {
             proxy.set(direction, Flow::Delay(Duration::from_millis(50)));
@@ -215,7 +214,7 @@ mod soak {
     #[cfg(feature = "sabotage")]
     #[tokio::test]
     async fn by_its_own_clock_a_dead_holder_looks_alive() -> Result<()> {
-        let store = LockStore::start(Lock::Postgres, EtcdOptions::fast()).await?;
+        let store = LockStore::start(Lock::Postgres).await?;
         ensure!(!takes_the_lock_of_a_dead_holder_whose_clock_was_ahead(&store, Some("no-store-clock"))?);
         Ok(())
     }

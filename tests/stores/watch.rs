@@ -12,18 +12,16 @@ use anyhow::{Context as _, Result, bail, ensure};
 use nix::pty::{Winsize, openpty};
 use nix::sys::signal::Signal;
 use serde_json::Value;
-use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::{Process, Proxy, Sidecar, SidecarOptions, wait_for_value};
 use unicode_width::UnicodeWidthStr as _;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 /// Each drawing begins with the first and ends with the second.
 const HOME_AND_END: (&str, &str) = ("\x1b[1;1H", "\x1b[J");
 
 fn watch(flags: &[&str]) -> Command {
-    let mut command = Command::new(PROGRAM);
-    command.env_clear().args(["status", "--watch", "--timeout", "1m"]).args(flags);
+    let mut command = support::bellwether();
+    command.args(["status", "--watch", "--timeout", "1m"]).args(flags);
     command
 }
 
@@ -89,7 +87,7 @@ fn post(sidecar: &Sidecar, target: &str) -> Result<()> {
 fn a_terminal_shows_each_change_within_its_size_and_outlasts_the_sidecar() -> Result<()> {
     let store = LockStore::file()?;
     let identity = format!("{}-x2x4q", "shop-worker-".repeat(4));
-    let mut sidecar = Sidecar::start(&store.sidecar(PROGRAM, &identity).with(&["--lease-ttl", "5m"]))?;
+    let mut sidecar = Sidecar::start(&store.sidecar(&identity).with(&["--lease-ttl", "5m"]))?;
     sidecar.wait_until_leading()?;
     let mut terminal = Terminal::run(watch(&["--api", &format!("http://{}", sidecar.http())]))?;
     terminal.wait_until_it_shows("x2x4q, term")?;
@@ -130,8 +128,7 @@ fn a_short_drawing_reaches_the_terminal_before_the_next_one() -> Result<()> {
 fn a_terminal_shows_the_election_without_a_leader_first_and_every_line_fits() -> Result<()> {
     let store = LockStore::file()?;
     let identity = "shop-worker-bellwether-7d9f8b6c5d-x2x4q";
-    let start =
-        |election: String| Sidecar::start_leader(&SidecarOptions { election, ..store.sidecar(PROGRAM, identity) });
+    let start = |election: String| Sidecar::start_leader(&SidecarOptions { election, ..store.sidecar(identity) });
     let mut sidecars: Vec<_> = (10..35).map(|number| start(format!("web-{number}"))).collect::<Result<_>>()?;
     sidecars[24].0.kill9()?;
     let all = Terminal::run(watch(&[&["--all"], &*store.arguments()].concat()))?;
@@ -142,8 +139,8 @@ fn a_terminal_shows_the_election_without_a_leader_first_and_every_line_fits() ->
     let (leader, term) = &sidecars[0];
     leader.resign("0s")?;
     leader.wait_for(|status, body| status == 200 && body["term"].as_u64() > Some(*term))?;
-    let mut status = Command::new(PROGRAM);
-    status.env_clear().args(["status", "--timeout=1m", &format!("--api=http://{}", leader.http())]);
+    let mut status = support::bellwether();
+    status.args(["status", "--timeout=1m", &format!("--api=http://{}", leader.http())]);
     let once = Terminal::run(status)?;
     let written = wait_for_value("the last table", || Ok(once.written()), |text| text.contains("released"))?;
     assert!(written.contains(identity) && written.lines().all(|line| line.width() <= 80), "{written}");
@@ -152,8 +149,8 @@ fn a_terminal_shows_the_election_without_a_leader_first_and_every_line_fits() ->
 
 /// One connection reads the election, and one the locks.
 async fn a_pipe_gets_each_change_over_two_connections(lock: Lock) -> Result<()> {
-    let store = LockStore::start(lock, EtcdOptions::fast()).await?;
-    let sidecar = Sidecar::start(&store.sidecar(PROGRAM, "one").with(&["--lease-ttl", "15s"]))?;
+    let store = LockStore::start(lock).await?;
+    let sidecar = Sidecar::start(&store.sidecar("one").with(&["--lease-ttl", "15s"]))?;
     sidecar.wait_until_leading()?;
     let server = match lock {
         Lock::Postgres => store.postgres()?.address(),

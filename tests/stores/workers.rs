@@ -5,7 +5,7 @@ use support::sidecar::{Lock, LockStore, Worker};
 use support::{Sidecar, SidecarOptions, wait_for};
 
 fn options(store: &LockStore, name: &str) -> SidecarOptions {
-    SidecarOptions { election: "workers".to_owned(), ..store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name) }
+    SidecarOptions { election: "workers".to_owned(), ..store.sidecar(name) }
 }
 
 pub fn check(store: &LockStore, lock: Lock) -> Result<()> {

@@ -62,14 +62,14 @@ impl DemoOptions {
     /// The store, and the runtime that its clients need.
     pub(crate) fn start_store(&self, log: &EventLog) -> Result<(Runtime, LockStore)> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let store = runtime.block_on(LockStore::start(self.lock, EtcdOptions::default()));
+        let store = runtime.block_on(LockStore::start_with(self.lock, EtcdOptions::default()));
         let store = store.with_context(|| format!("cannot set up {}", self.lock.store()))?;
         log.add(&format!("The sidecars' flags: --election demo {}", store.arguments().join(" ")));
         Ok((runtime, store))
     }
 
     pub(crate) fn start_sidecar(&self, store: &LockStore, identity: &str) -> Result<Sidecar> {
-        let mut options = store.sidecar(&self.binary, identity).with(&[
+        let mut options = store.sidecar_of(&self.binary, identity).with(&[
             "--lease-ttl",
             &format!("{}ms", self.ttl.as_millis()),
             "--answer-validity",

@@ -42,7 +42,7 @@ mod trials {
     async fn control_without_a_reconnect_window_a_reset_of_all_connections_stands_the_leader_down() -> Result<()> {
         let etcd = EtcdCluster::start(three_members()).await?;
         let (proxies, through_proxies) = proxies(&etcd)?;
-        let (mut group, lead) = five(through_proxies, &[&["--reconnect-window", "0s"]])?;
+        let (mut group, lead) = five(&through_proxies, &[&["--reconnect-window", "0s"]])?;
         reset_all(&proxies);
         // This is read from the log and the metrics: the leader may lead again before any poller notices.
         group.wait_for_log(&lead.name, "in jeopardy")?;
@@ -60,7 +60,7 @@ mod soak {
     async fn the_leader_answers_200_throughout_each_time_all_connections_are_reset() -> Result<()> {
         let etcd = EtcdCluster::start(three_members()).await?;
         let (proxies, through_proxies) = proxies(&etcd)?;
-        let (mut group, lead) = five(through_proxies, &[&VALID_UNTIL_LEASE_END])?;
+        let (mut group, lead) = five(&through_proxies, &[&VALID_UNTIL_LEASE_END])?;
         let what = "all connections reset: until all five have renewed over new ones";
         let mut figures = BoundedDurations::new(what, Duration::ZERO..=LEADS_ON);
         for _ in 0..trials(30, 100)? {

@@ -33,7 +33,7 @@ impl ProxiedElection {
     async fn set(arguments: &[&[&str]]) -> Result<Self> {
         let etcd = EtcdCluster::start(three_members()).await?;
         let (proxies, through_proxies) = proxies(&etcd)?;
-        let (group, lead) = five_with_the_leader_behind(&through_proxies, etcd.endpoints(), arguments)?;
+        let (group, lead) = five_with_the_leader_behind(&through_proxies, &etcd.endpoints(), arguments)?;
         for name in group.names() {
             group.poller(&name)?.set_interval(POLLED_EVERY);
         }

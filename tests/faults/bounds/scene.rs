@@ -5,8 +5,6 @@ use support::etcd::{EtcdCluster, EtcdOptions};
 use support::group::{LeadingAnswer, SidecarGroup};
 use support::{Moment, Proxy};
 
-use crate::fixture::BINARY;
-
 /// In the order of joining, which is also their order in the line.
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
@@ -26,17 +24,17 @@ pub fn proxies(etcd: &EtcdCluster) -> Result<(Vec<Proxy>, Vec<String>)> {
 }
 
 /// Starts five sidecars. The first one leads.
-pub fn five(endpoints: Vec<String>, arguments: &[&[&str]]) -> Result<(SidecarGroup, LeadingAnswer)> {
-    five_with_the_leader_behind(&endpoints.clone(), endpoints, arguments)
+pub fn five(endpoints: &[String], arguments: &[&[&str]]) -> Result<(SidecarGroup, LeadingAnswer)> {
+    five_with_the_leader_behind(endpoints, endpoints, arguments)
 }
 
 /// Starts five sidecars. The first one leads, and reaches etcd through its own endpoints.
 pub fn five_with_the_leader_behind(
     its_endpoints: &[String],
-    endpoints: Vec<String>,
+    endpoints: &[String],
     arguments: &[&[&str]],
 ) -> Result<(SidecarGroup, LeadingAnswer)> {
-    let mut group = SidecarGroup::new(BINARY, endpoints, arguments);
+    let mut group = SidecarGroup::new(endpoints, arguments);
     group.join_through(NAMES[0], its_endpoints)?;
     let lead = group.wait_for_lead_of(NAMES[0], Moment::now())?;
     for name in &NAMES[1..] {

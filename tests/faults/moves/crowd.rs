@@ -6,11 +6,10 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use bellwether_election::etcd::FRONT_SIZE;
 use support::etcd::EtcdCluster;
-use support::group::{LeadingAnswer, SidecarGroup};
+use support::group::{LeadingAnswer, STEADY, SidecarGroup};
 use support::{Moment, SidecarOptions, released, skip};
 
 use super::{hand_over, key_of};
-use crate::fixture::{BINARY, STEADY, three_members};
 
 /// Two of each version are behind the front.
 const CANDIDATES: usize = FRONT_SIZE + 4;
@@ -36,10 +35,9 @@ fn all_name(group: &SidecarGroup, running: &[String], lead: &LeadingAnswer) -> R
 /// lease repairs anything. A sidecar that took a move for a restored store would never lead.
 async fn each_leads_in_its_turn(lock: &str) -> Result<()> {
     let Some(released) = released::program() else { return skip(released::MISSING) };
-    let etcd = EtcdCluster::start(three_members()).await?;
-    let mut group =
-        SidecarGroup::new(BINARY, etcd.endpoints(), &[&STEADY, &["--lock", lock, "--answer-validity", "100ms"]])
-            .polled_every(POLLED_EVERY);
+    let etcd = EtcdCluster::start(support::etcd::EtcdOptions::three_members()).await?;
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&STEADY, &["--lock", lock, "--answer-validity", "100ms"]])
+        .polled_every(POLLED_EVERY);
     for number in 0..CANDIDATES {
         join(&mut group, &format!("{}-{number}", if number % 2 == 0 { "new" } else { "old" }), &released)?;
     }

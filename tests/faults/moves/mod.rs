@@ -4,7 +4,6 @@
 mod crowd;
 mod random;
 mod recipe;
-mod shards;
 
 use anyhow::{Context as _, Result, ensure};
 use etcd_client::KeyValue;
@@ -12,9 +11,7 @@ use nix::sys::signal::Signal;
 use support::Moment;
 use support::etcd::security::LOCK_KEY;
 use support::etcd::{EtcdCluster, EtcdOptions};
-use support::group::{LeadingAnswer, SidecarGroup};
-
-use crate::fixture::{BINARY, STEADY, three_members};
+use support::group::{LeadingAnswer, STEADY, SidecarGroup};
 
 /// What a leader logs after a move.
 const MOVED: &str = "moved the lock to a new lease";
@@ -34,8 +31,7 @@ fn hand_over(group: &mut SidecarGroup, lead: &LeadingAnswer) -> Result<LeadingAn
 /// No lease expires here. So the heir leads only if the release removes all that the moves have written.
 async fn the_term_goes_on(lock: &str, etcd: EtcdOptions) -> Result<()> {
     let mut etcd = EtcdCluster::start(etcd).await?;
-    let mut group =
-        SidecarGroup::new(BINARY, etcd.endpoints(), &[&STEADY, &["--lock", lock, "--answer-validity", "100ms"]]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&STEADY, &["--lock", lock, "--answer-validity", "100ms"]]);
     group.join("first")?;
     let lead = group.wait_for_lead_of("first", Moment::now())?;
     group.join("heir")?;
@@ -52,7 +48,7 @@ async fn the_term_goes_on(lock: &str, etcd: EtcdOptions) -> Result<()> {
 
 #[tokio::test]
 async fn after_an_election_in_etcd_the_term_goes_on_with_a_new_lease() -> Result<()> {
-    the_term_goes_on("etcd", three_members()).await
+    the_term_goes_on("etcd", EtcdOptions::three_members()).await
 }
 
 #[tokio::test]

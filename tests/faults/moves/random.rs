@@ -12,10 +12,9 @@ use support::etcd::{EtcdCluster, EtcdOptions};
 use support::rig::common::{kill, terminate};
 use support::rig::{Fault, Load, Plan, Results, Scenario, block_on, run};
 use support::sidecar::Lock;
-use support::{DiskStall, Lab, lab, released, skip};
+use support::{DiskStall, Lab, in_parallel, lab, released, skip};
 
 use super::MOVED;
-use crate::fixture::{BINARY, in_parallel};
 
 type Rig = support::rig::Rig<Cluster>;
 
@@ -119,7 +118,7 @@ fn during_a_move(rig: &mut Rig, end: fn(&mut Rig, usize) -> Result<()>) -> Resul
 }
 
 fn plan(lock: Lock, faults: &[&str]) -> Result<Plan> {
-    let plan = Plan::new(BINARY, lock)?.with_load(Load::LocksAndShards);
+    let plan = Plan::new(lock)?.with_load(Load::LocksAndShards);
     // A process that has resumed a term waits for a whole `--answer-validity` before it releases.
     let flags = if faults == RESTARTS { plan.flags } else { TIMINGS };
     let only = faults.iter().map(ToString::to_string).collect();
@@ -144,12 +143,12 @@ mod soak {
 
     #[test]
     fn pauses_of_the_etcd_leader_cause_no_overlap() -> Result<()> {
-        no_answers_overlap(Lock::Etcd, &[PAUSED], BINARY)
+        no_answers_overlap(Lock::Etcd, &[PAUSED], support::program())
     }
 
     #[test]
     fn in_a_queue_such_pauses_cause_no_overlap() -> Result<()> {
-        no_answers_overlap(Lock::Queue, &[PAUSED], BINARY)
+        no_answers_overlap(Lock::Queue, &[PAUSED], support::program())
     }
 
     #[test]
@@ -157,7 +156,7 @@ mod soak {
         // strace may attach to any process in there. The rig blocks, so it needs a thread outside the runtime.
         lab::inside(async || {
             let _loopback = Lab::new()?;
-            in_parallel(1, |_| no_answers_overlap(Lock::Etcd, &[STALLED], BINARY)).map(drop)
+            in_parallel(0..1, |_| no_answers_overlap(Lock::Etcd, &[STALLED], support::program())).map(drop)
         })
     }
 
@@ -171,7 +170,7 @@ mod soak {
     #[cfg(feature = "sabotage")]
     fn pauses_find(protection: &'static str, lock: Lock, violations: &[&str]) -> Result<()> {
         let plan = Plan { sabotage: Some(protection), trials: 200, ..plan(lock, &[PAUSED])? };
-        let found = play(&plan, Path::new(BINARY)).err().map_or_default(|error| format!("{error:#}"));
+        let found = play(&plan, Path::new(support::program())).err().map_or_default(|error| format!("{error:#}"));
         ensure!(violations.iter().any(|it| found.contains(it)), "{protection} has not found {violations:?}. {found}");
         Ok(())
     }

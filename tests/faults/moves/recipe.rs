@@ -7,12 +7,11 @@ use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
 use nix::sys::signal::Signal;
 use support::etcd::EtcdCluster;
 use support::etcd::security::LOCK_KEY;
-use support::group::SidecarGroup;
+use support::group::{STEADY, SidecarGroup};
 use support::{Moment, Wait};
 use tokio::time::timeout;
 
 use super::{hand_over, key_of};
-use crate::fixture::{BINARY, STEADY, three_members};
 
 const NAME: &str = "by-recipe";
 /// In seconds. No test outlives it, so nothing has to keep it alive.
@@ -40,8 +39,8 @@ async fn claim(etcd: &EtcdCluster) -> Result<i64> {
 
 /// The program claims all the time while the leader moves. It gets the lock only from a release, and gives it back.
 async fn it_shares_the_lock_with(standbys: usize, timings: &[&str]) -> Result<()> {
-    let etcd = EtcdCluster::start(three_members()).await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[timings, &["--answer-validity", "300ms"]])
+    let etcd = EtcdCluster::start(support::etcd::EtcdOptions::three_members()).await?;
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[timings, &["--answer-validity", "300ms"]])
         .polled_every(Duration::from_millis(20));
     group.join("first")?;
     let lead = group.wait_for_lead_of("first", Moment::now())?;

@@ -12,8 +12,6 @@ use support::sidecar::{Lock, LockStore};
 use support::state_dir::is_resumable;
 use support::{Moment, Sidecar};
 
-use crate::fixture::BINARY;
-
 type Rig = support::rig::Rig<Restarts>;
 
 /// Before each trial, a leader must have run for a whole lease. So the lease is short.
@@ -144,7 +142,7 @@ mod trials {
 
     #[test]
     fn whenever_a_leader_is_killed_and_started_again_never_two_lead_and_terms_only_grow() -> Result<()> {
-        let plan = Plan::new(BINARY, Lock::Etcd)?.polled_fast();
+        let plan = Plan::new(Lock::Etcd)?.polled_fast();
         let plan = Plan { flags: TIMINGS, trials: trials(TRIALS, SOAK_TRIALS)?, elections: ELECTIONS, ..plan };
         let store = Arc::new(plan.start_store()?);
         let start = |_| Ok(Restarts { store: Arc::clone(&store), has_resumed: false });

@@ -21,7 +21,7 @@ use support::state_dir::{backdate, state};
 use support::{Moment, Sidecar, wait_for};
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::fixture::{BINARY, one_member};
+use crate::fixture::one_member;
 
 /// A term can be resumed only before its lease expires. A busy machine needs less time than this to start a process. The
 /// killed process must have run for as long as that: see [`StateFolder::backdate`].
@@ -77,7 +77,7 @@ async fn leader_in(
     more: &[&str],
 ) -> Result<(EtcdServer, SidecarGroup, StateFolder, LeadingAnswer)> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&RESUMABLE, more]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&RESUMABLE, more]);
     let options = group.options("leader").with(&folder.flags()?);
     group.join_as("leader", &options)?;
     let lead = group.wait_for_lead_of("leader", Moment::now())?;
@@ -112,8 +112,7 @@ async fn a_leader_that_is_killed_and_back_in_time_goes_on_with_its_term_and_leav
 /// The status that a second owner gets from a leader that was killed, and has resumed its term.
 async fn status_of_a_second_owner(sabotage: Option<&str>) -> Result<u16> {
     let (etcd, folder) = (one_member().await?, StateFolder::new()?);
-    let group =
-        SidecarGroup::new(BINARY, etcd.endpoints(), &[&RESUMABLE, &["--answer-validity=60s", "--drain-timeout=60s"]]);
+    let group = SidecarGroup::new(&etcd.endpoints(), &[&RESUMABLE, &["--answer-validity=60s", "--drain-timeout=60s"]]);
     let options = group.options("leader").with(&folder.flags()?);
     let options = sabotage.into_iter().fold(options, |options, name| options.with_env("BELLWETHER_SABOTAGE", name));
     let (mut leader, term) = Sidecar::start_leader(&options)?;
@@ -143,7 +142,7 @@ async fn control_without_that_wait_two_owners_have_valid_answers() -> Result<()>
 /// expired.
 async fn a_former_leader_releases_the_lock_at_once(flags: &[&str], why: &str) -> Result<()> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "300ms"]]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "300ms"]]);
     let folder = StateFolder::new()?;
     let options = group.options("leader").with(&folder.flags()?);
     group.join_as("leader", &options)?;

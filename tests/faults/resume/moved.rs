@@ -47,14 +47,13 @@ mod soak {
     use support::{Sidecar, SidecarOptions, released, skip};
 
     use super::{Result, StateFolder, ensure};
-    use crate::fixture::{BINARY, one_member};
+    use crate::fixture::one_member;
 
     #[tokio::test]
     async fn the_latest_release_resumes_a_moved_term() -> Result<()> {
         let Some(binary) = released::program() else { return skip(released::MISSING) };
         let (mut etcd, folder) = (one_member().await?, StateFolder::new()?);
-        let group =
-            SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--keepalive-interval", "500ms"], &folder.flags()?]);
+        let group = SidecarGroup::new(&etcd.endpoints(), &[&["--keepalive-interval", "500ms"], &folder.flags()?]);
         let (mut new, term) = Sidecar::start_leader(&group.options("leader"))?;
         folder.wait_until_saved()?;
         let lease = folder.lease()?;

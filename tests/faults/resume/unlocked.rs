@@ -6,7 +6,7 @@ use support::sidecar::SidecarOptions;
 use support::{Moment, figure};
 
 use super::StateFolder;
-use crate::fixture::{BINARY, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 use crate::network::proxy_to;
 
 /// Two processes with one identity use one folder without its lock. The old one is stopped and cut off while the next one
@@ -16,7 +16,7 @@ async fn control_without_the_lock_two_processes_on_one_folder_answer_200_at_one_
     let etcd = one_member().await?;
     let (proxy, through_proxy) = proxy_to(&etcd)?;
     // With this lease, the right to lead outlasts the start of the next process.
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--lease-ttl", "60s"], &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&["--lease-ttl", "60s"], &VALID_UNTIL_LEASE_END]);
     let folder = StateFolder::new()?;
     let flags = folder.flags()?;
     let unlocked = |options: SidecarOptions| options.with(&flags).with_env("BELLWETHER_SABOTAGE", "no-state-lock");

@@ -20,7 +20,7 @@ use support::group::SidecarGroup;
 use support::{DiskStall, Lab, Moment, PATIENCE, Sample, figure, lab, skip, wait_for, wait_until};
 use tokio::time::timeout;
 
-use crate::fixture::{BINARY, VALID_UNTIL_LEASE_END};
+use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// Longer than an election of these members takes.
 const TTL_FLAG: [&str; 2] = ["--lease-ttl", "6s"];
@@ -92,8 +92,7 @@ impl StalledElection {
         protection_taken: Option<&'static str>,
         places: [usize; 2],
     ) -> Result<Self> {
-        let mut group =
-            SidecarGroup::new(BINARY, Vec::new(), &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
+        let mut group = SidecarGroup::new(&[], &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
         let election = format!("{through:?}-{}", protection_taken.unwrap_or("protected")).to_lowercase();
         group = group.in_election(&election).without(protection_taken);
         for (name, member) in ["old", "heir"].into_iter().zip(places) {
@@ -181,8 +180,7 @@ async fn leases_are_renewed_elsewhere_while_the_etcd_leader_stalls() -> Result<O
     let followers: Vec<usize> = (0..3).filter(|member| *member != leader).collect();
     let mut groups = Vec::new();
     for taken in MOVES_TAKEN.iter().filter(|taken| revokes || taken.is_none()) {
-        let group =
-            SidecarGroup::new(BINARY, Vec::new(), &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
+        let group = SidecarGroup::new(&[], &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
         let mut group = group.in_election(taken.unwrap_or("protected")).without(*taken);
         group.join_through("old", &[etcd.endpoint(followers[0])])?;
         group.wait_for_lead_of("old", Moment::now())?;

@@ -9,8 +9,6 @@ use support::etcd::EtcdOptions;
 use support::group::{LeadingAnswer, NEVER_EXPIRES, SidecarGroup};
 use support::sidecar::{Lock, LockStore};
 
-use crate::fixture::BINARY;
-
 /// The time that the other candidates leave to the successor.
 const SECOND: Duration = Duration::from_secs(1);
 /// A successor on a busy machine may miss its second. It does not miss it this many times.
@@ -18,9 +16,8 @@ const ATTEMPTS_MAX: usize = 5;
 
 /// `a` leads. `b` and `c` have joined in this order. The pollers delay no release.
 fn group(store: &LockStore, election: &str, flags: &[&str]) -> Result<(SidecarGroup, LeadingAnswer)> {
-    let mut group = SidecarGroup::new(BINARY, Vec::new(), &[&store.arguments(), flags])
-        .in_election(election)
-        .polled_at("/leader?valid_for=0s");
+    let mut group =
+        SidecarGroup::new(&[], &[&store.arguments(), flags]).in_election(election).polled_at("/leader?valid_for=0s");
     group.join("a")?;
     let lead = group.wait_for_lead_since(Moment::now())?;
     group.join("b")?;
@@ -32,7 +29,7 @@ fn group(store: &LockStore, election: &str, flags: &[&str]) -> Result<(SidecarGr
 fn resign(group: &mut SidecarGroup, leader: &str, to: &str) -> Result<(Option<i32>, String)> {
     let api = group.sidecar(leader)?.http().to_string();
     let arguments = ["resign", "--timeout", "90s", "--api", &api, "--to", to];
-    let output = Command::new(BINARY).args(arguments).output()?;
+    let output = Command::new(support::program()).args(arguments).output()?;
     Ok((output.status.code(), String::from_utf8([output.stdout, output.stderr].concat())?))
 }
 
@@ -110,7 +107,7 @@ macro_rules! with_each_lock {
     ($($name:ident: $lock:expr),*) => {$(
         #[tokio::test]
         async fn $name() -> Result<()> {
-            let store = LockStore::start($lock, EtcdOptions::fast()).await?;
+            let store = LockStore::start_with($lock, EtcdOptions::fast()).await?;
             a_named_candidate_leads_next(&store)?;
             the_highest_priority_leads_in_the_end(&store)
         }
@@ -122,7 +119,7 @@ with_each_lock!(in_etcd: Lock::Etcd, on_a_lease: Lock::Lease, in_a_file: Lock::F
 /// A successor that dies keeps its key, and so the lock, until its lease ends.
 #[tokio::test]
 async fn in_a_queue_only_the_next_in_line_can_be_named() -> Result<()> {
-    let store = LockStore::start(Lock::Queue, EtcdOptions::fast()).await?;
+    let store = LockStore::start(Lock::Queue).await?;
     let (mut group, lead) = group(&store, "queue", &[])?;
     assert_refused(&mut group, &lead, "c", "only the next in line can take over, and that is b")?;
     group.sidecar("b")?.kill9()?;

@@ -15,7 +15,6 @@ use support::{Moment, figure, skip};
 use tokio::time::{sleep, timeout};
 
 use self::peer_links::{Message, PeerLinks};
-use crate::fixture::BINARY;
 
 const CONTROL: &str = "confirm-by-read";
 
@@ -64,7 +63,7 @@ async fn trial() -> Result<Trial> {
     let followers = [1, 2].map(|step| (leader + step) % 3);
     let mut groups = Vec::new();
     for control in [None, Some(CONTROL)] {
-        let group = SidecarGroup::new(BINARY, Vec::new(), &[]).polled_every(millis(20));
+        let group = SidecarGroup::new(&[], &[]).polled_every(millis(20));
         let mut group = group.in_election(control.unwrap_or("protected")).without(control);
         group.join_through("old", &[etcd.endpoint(leader)])?;
         group.join_through("heir", &[etcd.endpoint(followers[1])])?;

@@ -9,7 +9,6 @@ use support::group::SidecarGroup;
 use support::{DiskStall, Moment, figure, wait_until};
 
 use super::CONTROL;
-use crate::fixture::BINARY;
 
 /// Six renewals with the default timings.
 const OBSERVED_FOR: Duration = Duration::from_secs(30);
@@ -38,7 +37,7 @@ fn processor_time(etcd: &EtcdCluster) -> Result<f64> {
 /// Whether a leader responds with 200 throughout, while each flush of each member is delayed.
 async fn leader_lasts(members: usize, delay: Duration, control: Option<&'static str>) -> Result<bool> {
     let etcd = EtcdCluster::start(EtcdOptions { members, ..EtcdOptions::default() }).await?;
-    let group = SidecarGroup::new(BINARY, etcd.endpoints(), &[]);
+    let group = SidecarGroup::new(&etcd.endpoints(), &[]);
     let mut group = group.polled_every(Duration::from_millis(50)).without(control);
     group.join("leader")?;
     let lead = group.elect("leader")?;
@@ -59,7 +58,7 @@ async fn load_of_leaders(control: Option<&'static str>) -> Result<f64> {
     let etcd = EtcdCluster::start(EtcdOptions { members: 3, ..EtcdOptions::default() }).await?;
     let mut groups = Vec::new();
     for number in 0..ELECTIONS {
-        let group = SidecarGroup::new(BINARY, etcd.endpoints(), &[]).polled(None).without(control);
+        let group = SidecarGroup::new(&etcd.endpoints(), &[]).polled(None).without(control);
         let mut group = group.in_election(&format!("election-{number}"));
         group.join("leader")?;
         group.wait_for("leader", |status, _| status == 200)?;

@@ -1,7 +1,5 @@
 //! `/locks`, with a file as the store.
 
-mod program;
-mod shards;
 mod waiting;
 
 use anyhow::Result;

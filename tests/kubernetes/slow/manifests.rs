@@ -198,7 +198,7 @@ impl Team {
         let options = SidecarOptions {
             election: settings["BELLWETHER_ELECTION"].clone(),
             environment: settings.into_iter().collect(),
-            ..SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), pod, &[])
+            ..SidecarOptions::new(pod, &[])
         };
         let kubeconfig = format!("--kubeconfig={}", token.kubeconfig(self.server.address())?.display());
         let options = options.with(&[&kubeconfig, &format!("--state-dir={}", state.path().display())]);
@@ -320,8 +320,8 @@ fn the_cron_job_may_write_only_the_leases_of_its_own_variant() -> Result<()> {
     pod["metadata"]["namespace"] = json!(namespace);
     let container = &pod["spec"]["containers"][0];
     let words = container["command"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let mut once = Command::new(env!("CARGO_BIN_EXE_bellwether"));
-    once.env_clear().envs(settings_of(admin, &pod, container)?).args(words.skip(1).take_while(|it| *it != "--"));
+    let mut once = support::bellwether();
+    once.envs(settings_of(admin, &pod, container)?).args(words.skip(1).take_while(|it| *it != "--"));
     let output =
         once.arg("--kubeconfig").arg(token.kubeconfig(team.server.address())?).args(["--", "/bin/true"]).output()?;
     ensure!(output.status.success(), "{output:?}");

@@ -169,7 +169,7 @@ fn steal(rig: &mut Rig, theft: Theft) -> Result<()> {
 
 #[test]
 fn at_rest_after_each_failover_exactly_the_leaders_pod_carries_the_label() -> Result<()> {
-    let plan = Plan::new(env!("CARGO_BIN_EXE_bellwether"), Lock::Etcd)?;
+    let plan = Plan::new(Lock::Etcd)?;
     let start = |_| {
         let fixture = block_on(PodFixture::shared(&[]))?;
         Ok(Labels { fixture, troubles: Deck::of(&CONNECTION_FAULTS), stolen: BTreeMap::new() })

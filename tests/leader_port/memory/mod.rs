@@ -14,7 +14,7 @@ use support::sidecar::LockStore;
 use support::sidecar::memory::Memory;
 use support::{Moment, figure, skip, wait_for};
 
-use crate::fixture::{BINARY, HTTP, Replica, TCP};
+use crate::fixture::{HTTP, Replica, TCP};
 use crate::script::{Application, End};
 
 const PLACES: u16 = 1024;
@@ -44,7 +44,7 @@ fn stalled_connections_fit(protocol: [&str; 2], chart_limit: u64) -> Result<()> 
         return skip(reason);
     }
     let store = LockStore::file()?;
-    let (leader, standby) = Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&protocol))?;
+    let (leader, standby) = Replica::bare_pair(|name| store.sidecar(name).with(&protocol))?;
     let (application, mut ends, before) = (Application::of(&leader)?, Vec::new(), Memory::of(&leader.sidecar)?);
     for _ in 0..PLACES {
         let client = End::sending(standby.port, "PUT / HTTP/1.1\r\nhost: web\r\ncontent-length: 999999999\r\n\r\n")?;

@@ -10,7 +10,7 @@ use support::{Moment, Wait, figure, skip};
 
 use super::peer::{FRAME_BYTES_MAX, HUGE_WINDOW, Messages, Peer, Stream, field};
 use super::{HTTP_LIMIT_BYTES, Memory, PLACES, PROGRAM_BYTES, growth, lacks};
-use crate::fixture::{BINARY, HTTP, Replica};
+use crate::fixture::{HTTP, Replica};
 
 /// When nothing has moved for this long, all buffers are full.
 const QUIET_TIME: Duration = Duration::from_secs(1);
@@ -96,7 +96,7 @@ impl Scene {
     /// Returns when all streams are open.
     fn open(shape: Shape) -> Result<Self> {
         let store = LockStore::file()?;
-        let (leader, standby) = Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&HTTP))?;
+        let (leader, standby) = Replica::bare_pair(|name| store.sidecar(name).with(&HTTP))?;
         let (listener, port) = (TcpListener::bind(leader.application)?, standby.port);
         listener.set_nonblocking(true)?;
         listen(&listener, Backlog::MAXCONN)?;

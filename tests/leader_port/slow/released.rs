@@ -7,13 +7,12 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use hyper::Method;
 use hyper::body::Bytes;
-use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::state_dir::{backdate, state};
 use support::{Sidecar, SidecarOptions, released, skip, wait_for};
 use tempfile::TempDir;
 
-use crate::fixture::{BINARY, HTTP, Replica, start_application};
+use crate::fixture::{HTTP, Replica, start_application};
 use crate::kept::{self, Kept, VERSIONS};
 use crate::script::{Application, End, GET};
 use crate::web::{self, Seen};
@@ -23,16 +22,16 @@ const COOLDOWN: &str = "1s";
 
 async fn update(lock: Lock) -> Result<()> {
     let Some(released) = released::program() else { return skip(released::MISSING) };
-    let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+    let store = LockStore::start(lock).await?;
     the_lead_and_the_connections_go_to_the_new_version_and_back(&store, &released)?;
     a_kept_connection_of_http_reaches_both_versions(&store, &released)?;
-    the_second_version_resumes_the_term_of_the_first(&store, "forward", [&released, Path::new(BINARY)])?;
-    the_second_version_resumes_the_term_of_the_first(&store, "back", [Path::new(BINARY), &released])?;
+    the_second_version_resumes_the_term_of_the_first(&store, "forward", [&released, Path::new(support::program())])?;
+    the_second_version_resumes_the_term_of_the_first(&store, "back", [Path::new(support::program()), &released])?;
     neither_version_repeats_a_run_of_the_other(&store, &released)
 }
 
 fn the_lead_and_the_connections_go_to_the_new_version_and_back(store: &LockStore, released: &Path) -> Result<()> {
-    let old = Replica::without_application(store.sidecar(released, "old"))?;
+    let old = Replica::without_application(store.sidecar_of(released, "old"))?;
     start_application("old", old.application)?;
     let mut term = old.sidecar.wait_until_leading()?;
     let new = Replica::start(store, "new", &[])?;
@@ -56,8 +55,7 @@ fn the_lead_and_the_connections_go_to_the_new_version_and_back(store: &LockStore
 
 fn a_kept_connection_of_http_reaches_both_versions(store: &LockStore, released: &Path) -> Result<()> {
     let (old, new) = Replica::bare_pair(|name| {
-        let options =
-            if name == "web-0" { store.sidecar(released, name) } else { store.sidecar(BINARY, name).with(&HTTP) };
+        let options = if name == "web-0" { store.sidecar_of(released, name) } else { store.sidecar(name).with(&HTTP) };
         SidecarOptions { election: "http".into(), ..options }
     })?;
     let mut kept = End::sending(new.port, "")?;
@@ -91,7 +89,7 @@ fn the_second_version_resumes_the_term_of_the_first(
     let mut terms = Vec::new();
     for program in programs {
         let last = state(folder.path()).map(|state| state["sent_ns"].clone());
-        let options = SidecarOptions { election: election.into(), ..store.sidecar(program, "one") };
+        let options = SidecarOptions { election: election.into(), ..store.sidecar_of(program, "one") };
         let mut sidecar = Sidecar::start(&options.with(&flags))?;
         terms.push(sidecar.wait_until_leading()?);
         let is_new = |sent: &serde_json::Value| sent.is_u64() && Some(sent) != last.as_ref();
@@ -104,7 +102,7 @@ fn the_second_version_resumes_the_term_of_the_first(
 }
 
 fn neither_version_repeats_a_run_of_the_other(store: &LockStore, released: &Path) -> Result<()> {
-    let new = Path::new(BINARY);
+    let new = Path::new(support::program());
     for (job, first, second) in [("forward", released, new), ("back", new, released)] {
         for (program, printed) in [(first, "ran\n"), (second, "")] {
             let mut once = Command::new(program);
@@ -150,9 +148,9 @@ async fn the_latest_release_and_this_one_pass_http_on_to_each_other() -> Result<
     let Some(released) = released::program() else { return skip(released::MISSING) };
     let (store, seen) = (LockStore::file()?, Seen::default());
     let (old, new) = Replica::bare_pair(|name| {
-        let program = if name == "web-0" { &released } else { Path::new(BINARY) };
+        let program = if name == "web-0" { &released } else { Path::new(support::program()) };
         // A request ends in this time on a busy machine too.
-        store.sidecar(program, name).with(&HTTP).with(&["--answer-validity", "3s"])
+        store.sidecar_of(program, name).with(&HTTP).with(&["--answer-validity", "3s"])
     })?;
     let (mut clients, mut sent) = (Vec::new(), 0);
     for replica in [&old, &new] {

@@ -14,27 +14,25 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::json;
 use support::kubernetes::{ApiClient, Content, PodOptions};
-use support::replicas::ACCOUNT;
+use support::replicas::lease::{LEASE, LONG};
+use support::replicas::{ACCOUNT, Replicas};
 use support::{Direction, Flow, Proxy, Sidecar, SidecarOptions, wait_for};
 use tempfile::NamedTempFile;
 use tokio::net::TcpListener;
 use tokio::task::{JoinSet, spawn_blocking};
 
-use crate::fixture::{Election, LEASE, LONG};
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 /// Longer than each default attempt timeout.
 const DELAY: Duration = Duration::from_millis(3100);
 
 #[test]
 fn a_sidecar_leads_and_labels_its_pod_although_each_response_is_overdue() -> Result<()> {
-    let mut election = Election::shared(&[])?;
+    let mut election = Replicas::on_a_lease(&[])?;
     election.grant(
         "[{apiGroups: [coordination.k8s.io, ''], resources: [leases, pods], verbs: [get, list, watch, create, update, patch]}]",
     )?;
     election.create(&PodOptions::new("web-0", ACCOUNT))?;
     election.proxy("web-0")?.set(Direction::ToClient, Flow::Delay(DELAY));
-    let options = SidecarOptions::new(PROGRAM, "web-0", &[])
+    let options = SidecarOptions::new("web-0", &[])
         .with(&["--lock", "lease", "--kubeconfig", &election.kubeconfig("web-0")?, "--namespace", &election.namespace])
         .with(&["--pod-label", "on", "--pod-name", "web-0"]);
     let (sidecar, _) = Sidecar::start_leader(&options)?;
@@ -49,13 +47,13 @@ fn a_sidecar_leads_and_labels_its_pod_although_each_response_is_overdue() -> Res
 #[test]
 fn a_frozen_server_is_left_when_a_new_connection_responds() -> Result<()> {
     let mut election =
-        Election::shared(&["--lease-ttl", "90s", "--keepalive-interval", "5s", "--attempt-timeout", "3s"])?;
-    election.join("web-0", &[])?;
+        Replicas::on_a_lease(&["--lease-ttl", "90s", "--keepalive-interval", "5s", "--attempt-timeout", "3s"])?;
+    election.join_in_pod("web-0", &[])?;
     let server = election.server().address();
     let frozen = Proxy::start(server)?;
-    let renews = |election: &Election| {
-        let last = election.object()?["spec"].take();
-        wait_for("a renewal", || Ok(election.object()?["spec"] != last))
+    let renews = |election: &Replicas| {
+        let last = election.lease()?["spec"].take();
+        wait_for("a renewal", || Ok(election.lease()?["spec"] != last))
     };
     election.sidecar("web-0")?.wait_until_leading()?;
     election.proxy("web-0")?.retarget(frozen.address());
@@ -92,7 +90,7 @@ async fn lag(admin: ApiClient, waits: Waits, request: Request<Incoming>) -> Resu
 
 /// Runs `test` with the flags for a server whose cache lags.
 #[tokio::main(flavor = "current_thread")]
-async fn with_lag(election: &Election, waits: Waits, test: fn(&[&str]) -> Result<()>) -> Result<()> {
+async fn with_lag(election: &Replicas, waits: Waits, test: fn(&[&str]) -> Result<()>) -> Result<()> {
     let (listener, file) = (TcpListener::bind("127.0.0.1:0").await?, NamedTempFile::new()?);
     let kubeconfig = json!({
         "clusters": [{"name": "test", "cluster": {"server": format!("http://{}", listener.local_addr()?)}}],
@@ -117,21 +115,20 @@ async fn with_lag(election: &Election, waits: Waits, test: fn(&[&str]) -> Result
 
 #[test]
 fn a_released_lease_is_claimed_although_no_list_ends() -> Result<()> {
-    let mut election = Election::shared(&LONG)?;
-    election.join("web-0", &[])?;
+    let mut election = Replicas::on_a_lease(&LONG)?;
+    election.join_in_pod("web-0", &[])?;
     election.sidecar("web-0")?.wait_until_leading()?;
     election.sidecar("web-0")?.signal(nix::sys::signal::Signal::SIGTERM)?;
     with_lag(&election, Waits { list: Duration::MAX, update: Duration::ZERO }, |flags| {
-        Sidecar::start_leader(&SidecarOptions::new(PROGRAM, "web-1", &[]).with(flags).with(&["--pod-label", "off"]))
-            .map(drop)
+        Sidecar::start_leader(&SidecarOptions::new("web-1", &[]).with(flags).with(&["--pod-label", "off"])).map(drop)
     })
 }
 
 #[test]
 fn a_new_job_and_a_semaphore_wait_for_their_lists() -> Result<()> {
-    with_lag(&Election::shared(&[])?, Waits { list: DELAY, update: Duration::ZERO }, |flags| {
+    with_lag(&Replicas::on_a_lease(&[])?, Waits { list: DELAY, update: Duration::ZERO }, |flags| {
         for command in ["once report --every 1h", "lock migration --of 2 --wait 60s"] {
-            let mut program = Command::new(PROGRAM);
+            let mut program = Command::new(support::program());
             let output = program
                 .args(command.split(' '))
                 .args(flags)
@@ -145,8 +142,8 @@ fn a_new_job_and_a_semaphore_wait_for_their_lists() -> Result<()> {
 
 #[test]
 fn a_write_that_waits_for_a_webhook_is_not_given_up() -> Result<()> {
-    with_lag(&Election::shared(&[])?, Waits { list: Duration::ZERO, update: DELAY }, |flags| {
-        let options = SidecarOptions::new(PROGRAM, "web-0", &[]).with(flags).with(&["--pod-label", "off"]);
+    with_lag(&Replicas::on_a_lease(&[])?, Waits { list: Duration::ZERO, update: DELAY }, |flags| {
+        let options = SidecarOptions::new("web-0", &[]).with(flags).with(&["--pod-label", "off"]);
         let (sidecar, _) = Sidecar::start_leader(&options)?;
         let is_given_up = |line: &String| line.contains("no answer within") && !line.contains("cannot be watched");
         ensure!(!sidecar.log().iter().any(is_given_up), "{}", sidecar.log_tail());

@@ -41,7 +41,7 @@ mod trials {
             only: FAULTS.map(str::to_owned).into(),
             mixes: true,
             repairs_within: FAULT_DURATION_MAX,
-            ..Plan::new(env!("CARGO_BIN_EXE_bellwether"), Lock::Lease)?.polled_fast()
+            ..Plan::new(Lock::Lease)?.polled_fast()
         };
         run_on_its_store(&plan).map(drop)
     }

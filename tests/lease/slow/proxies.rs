@@ -1,6 +1,6 @@
 //! An HTTP proxy between the program and the API server, which keeps a connection open and refuses each request on it.
 
-use std::{env, fs};
+use std::fs;
 
 use anyhow::Result;
 use support::etcd::EtcdOptions;
@@ -11,13 +11,11 @@ use support::{Sidecar, wait_for};
 const RUN: &str = "11111111-1111-4111-8111-111111111111";
 
 async fn behind_a_proxy() -> Result<(LockStore, Mesh, Sidecar)> {
-    let store = LockStore::start(Lock::Lease, EtcdOptions::default()).await?;
+    let store = LockStore::start_with(Lock::Lease, EtcdOptions::default()).await?;
     let (server, _) = store.api_server()?;
     let (proxy, file) = (Mesh::start("https", server.address(), &server.path(""))?, server.admin_kubeconfig());
     fs::write(&file, fs::read_to_string(&file)?.replace(&server.url(), &format!("https://{}", proxy.address())))?;
-    // `BELLWETHER_BIN` names another build, to compare figures.
-    let binary = env::var_os("BELLWETHER_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_bellwether").into());
-    let (leader, _) = Sidecar::start_leader(&store.sidecar(binary, "one"))?;
+    let (leader, _) = Sidecar::start_leader(&store.sidecar("one"))?;
     Ok((store, proxy, leader))
 }
 

@@ -23,7 +23,7 @@ struct Election {
 }
 
 pub fn join(postgres: &Postgres, identity: &str) -> Result<Sidecar> {
-    let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &[]);
+    let mut options = SidecarOptions::new(identity, &[]);
     "web".clone_into(&mut options.election);
     let options = options.with(&["--namespace", "default", "--lease-ttl", "3s", "--lock", "postgres"]);
     Sidecar::start(&options.with(&["--postgres-url", &postgres.url()]).with_env("PGPASSWORD", PASSWORD))

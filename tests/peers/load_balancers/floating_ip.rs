@@ -13,7 +13,7 @@ use support::sidecar::LockStore;
 use support::{Host, Lab, PATIENCE, Proxy, Sidecar, SidecarOptions, Wait, tools, wait_for};
 use tempfile::TempDir;
 
-use super::{APPLICATION_PORT, BINARY, SILENCE, connect, machine, recipe};
+use super::{APPLICATION_PORT, SILENCE, connect, machine, recipe};
 
 /// An address in the lab's network that no host has.
 fn floating() -> Ipv4Addr {
@@ -73,7 +73,7 @@ impl Machines {
     /// With a file lock, and a lease that leaves the script 10 s to stop.
     fn on_a_file(store: &LockStore, left_out: &[&str]) -> Result<Self> {
         let timings = ["--lease-ttl", "2m", "--answer-validity", "100ms"];
-        Self::start(Lab::new()?, left_out, |identity| store.sidecar(BINARY, identity).with(&timings))
+        Self::start(Lab::new()?, left_out, |identity| store.sidecar(identity).with(&timings))
     }
 
     /// Waits until the client, which sends nothing, knows that `new` has the address.
@@ -115,7 +115,7 @@ fn a_leader_that_is_cut_off_from_its_lock_gives_up_the_address() -> Result<()> {
         let (of_old, of_new) = (link()?, link()?);
         let machines = Machines::start(lab, &[], |identity| {
             let link = if identity == "old" { &of_old } else { &of_new };
-            SidecarOptions::new(BINARY, identity, &[format!("http://{}", link.address())]).with(&["--lease-ttl", "3s"])
+            SidecarOptions::new(identity, &[format!("http://{}", link.address())]).with(&["--lease-ttl", "3s"])
         })?;
         of_old.black_hole();
         machines.wait_for_removal()?;

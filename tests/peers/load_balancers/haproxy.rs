@@ -12,7 +12,7 @@ use support::sidecar::LockStore;
 use support::{Lab, PATIENCE, Process, Sidecar, tools, wait_for};
 use tempfile::NamedTempFile;
 
-use super::{BINARY, SILENCE, connect, machine, recipe};
+use super::{SILENCE, connect, machine, recipe};
 
 const FRONTEND_PORT: u16 = 8000;
 /// Longer than the test waits. So a resignation ends in time only if the checks ask for a shorter validity.
@@ -34,7 +34,7 @@ impl Balanced {
         // The last server leads, because an unchecked first server would get the first connection.
         for (host, documented) in hosts.iter().zip(["192.0.2.2", "192.0.2.3", "192.0.2.4"]).rev() {
             text = text.replace(documented, &host.address().to_string());
-            let options = store.sidecar(BINARY, host.name()).on(host).with(&LONG_ANSWERS);
+            let options = store.sidecar(host.name()).on(host).with(&LONG_ANSWERS);
             let sidecar = Sidecar::start(&options.with(&["--http", &format!("{}:4040", host.address())]))?;
             // A request to `/leader` would delay the release.
             sidecar.wait_for_stdout(&["web-2 is the leader"])?;

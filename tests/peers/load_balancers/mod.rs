@@ -13,7 +13,6 @@ use support::{Host, Lab, PATIENCE, wait_for};
 
 use crate::document::Document;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const APPLICATION_PORT: u16 = 8080;
 /// How long a control waits for something that must not happen. A shorter time could only make it pass wrongly.
 const SILENCE: Duration = Duration::from_millis(500);

@@ -76,7 +76,7 @@ impl Project {
         let (document, address) = (Document::read("named-locks.md")?, server.address().to_string());
         let line = document.example("migrate")?.replace("@db/", &format!("@{address}/"));
         let line = line.replace(SCHEMA, schema).replace("./manage.py migrate", self.command);
-        let programs = Path::new(env!("CARGO_BIN_EXE_bellwether")).parent().context("the program has no folder")?;
+        let programs = Path::new(support::program()).parent().context("the program has no folder")?;
         let path = format!("{}:{}", programs.display(), std::env::var("PATH")?);
         let environment = [("PATH", path), ("ADDRESS", address), ("PGPASSWORD", PASSWORD.to_owned())];
         let files: Vec<_> = self.files.iter().map(|(name, text)| (*name, text.as_str())).collect();

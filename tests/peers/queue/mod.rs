@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bellwether_election::etcd::FRONT_SIZE;
+use candidate::{Candidate, CandidateKind};
 use nix::sys::signal::Signal;
 use support::amount::trials;
 use support::etcd::{EtcdCluster, EtcdOptions};
 use support::{
     Moment, PATIENCE, Poller, PollerOptions, Proxy, Sample, Sidecar, SidecarOptions, Wait, audit, figure, wait_for,
 };
-
-use candidate::{Candidate, CandidateKind};
 
 const PREFIX: &str = "/jobs";
 const SIDECARS: [&str; 3] = ["web-0", "web-1", "web-2"];
@@ -39,7 +38,7 @@ struct Queue {
 }
 
 fn options(identity: &str, etcd: &EtcdCluster) -> SidecarOptions {
-    let options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &etcd.endpoints());
+    let options = SidecarOptions::new(identity, &etcd.endpoints());
     options.with(&["--lock", "queue", "--lock-key", PREFIX, "--lease-ttl", "5s", "--answer-validity", "0s"])
 }
 

@@ -76,7 +76,7 @@ fn stop_during_work(program: &Program, stop: Stop, folder: &Path) -> Result<()> 
     }
     let store = LockStore::file()?;
     // A busy machine may need more than the default time to end Celery.
-    let options = |identity| store.sidecar(env!("CARGO_BIN_EXE_bellwether"), identity).with(&["--drain-timeout", "1m"]);
+    let options = |identity| store.sidecar(identity).with(&["--drain-timeout", "1m"]);
     let (mut one, _) =
         Sidecar::start_leader(&options("one").with(program.flags).executing(&["/bin/sh", "-c", &script]))?;
     let finished = folder.join("finished").display().to_string();

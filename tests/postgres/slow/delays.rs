@@ -6,9 +6,10 @@ use anyhow::Result;
 use support::certificates::Authority;
 use support::postgres::{Postgres, PostgresOptions, USER, url_of};
 use support::proxy::{Direction, Flow};
+use support::sidecar::on_postgres::sidecar;
 use support::{Proxy, Sidecar, wait_for};
 
-use crate::harness::{leading, sidecar};
+use crate::harness::leading;
 
 /// Each response is overdue, but a busy machine does not end the lease.
 const TIMINGS: [&str; 6] = ["--lease-ttl", "30s", "--keepalive-interval", "3s", "--attempt-timeout", "1s"];
@@ -105,9 +106,9 @@ mod soak {
     use std::thread;
 
     use support::Process;
+    use support::sidecar::on_postgres::bellwether;
 
     use super::*;
-    use crate::harness::bellwether;
 
     /// The proxy counts as a pooler, so the connection of jobs carries only one transaction a second.
     #[test]

@@ -1,11 +1,9 @@
 //! What an idle election of three costs the server.
 
 use anyhow::Result;
-use support::figure;
 use support::postgres::{PgBouncer, PoolMode, Postgres, PostgresOptions, USER};
-use support::{Sidecar, Wait};
-
-use crate::harness::sidecar;
+use support::sidecar::on_postgres::sidecar;
+use support::{Sidecar, Wait, figure};
 
 /// With the default timings.
 const RENEWALS_PER_MINUTE: u32 = 12;

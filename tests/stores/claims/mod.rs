@@ -1,6 +1,5 @@
 //! The calls of named locks.
 
-mod commands;
 mod etcd;
 mod postgres;
 

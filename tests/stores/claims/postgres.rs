@@ -35,7 +35,7 @@ async fn postgres_keeps_claims_with_unusual_settings() -> Result<()> {
 /// Behind a full pooler, commands that need two would wait for each other.
 fn a_command_needs_one_connection(server: &Postgres) -> Result<()> {
     server.sql(&format!("ALTER ROLE {USER} CONNECTION LIMIT 1"))?;
-    let output = Command::new(env!("CARGO_BIN_EXE_bellwether"))
+    let output = Command::new(support::program())
         .args(["lock", "a", "--election", "alone", "--postgres-url", &server.url(), "--wait", "1m", "--", "true"])
         .env("PGPASSWORD", PASSWORD)
         .output()?;

@@ -80,7 +80,7 @@ impl<'a> Election<'a> {
             }
             Program::Bellwether(timings) => {
                 let mut command = apart(Command::new(&self.programs.bellwether));
-                let (options, port) = as_in_a_pod(SidecarOptions::new("", "", &[]))?;
+                let (options, port) = as_in_a_pod(SidecarOptions::of("", "", &[]))?;
                 command.args(["run", "--election", &self.name]).args(flags).args(timings).args(options.arguments);
                 command.envs(options.environment).args(["--advertise", &port.address().ip().to_string()]);
                 proxies.push(port);

@@ -160,7 +160,7 @@ impl Deputies {
 
 fn start_store(who: Contestant) -> Result<LockStore> {
     let etcd = EtcdOptions { folder: Some(Storage::Disk.folder()?), ..EtcdOptions::default() };
-    runtime()?.block_on(LockStore::start(who.lock(), etcd))
+    runtime()?.block_on(LockStore::start_with(who.lock(), etcd))
 }
 
 /// Each contestant has servers of its own.

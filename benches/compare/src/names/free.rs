@@ -48,11 +48,11 @@ pub struct FreeLock {
 pub(super) fn measure(programs: &Programs, amount: Amount) -> Result<Vec<FreeLock>> {
     let (etcd, postgres, folder) =
         (new_etcd()?, postgres::Server::start()?, tempfile::tempdir_in(Storage::Disk.folder()?)?);
-    let cluster = runtime()?.block_on(LockStore::start(Lock::Lease, EtcdOptions::default()))?;
+    let cluster = runtime()?.block_on(LockStore::start_with(Lock::Lease, EtcdOptions::default()))?;
     let sidecars = [
         start_sidecar(programs, 0, ["--lock-dir", &folder.path().display().to_string()])?,
         start_sidecar(programs, 0, ["--postgres-url", &postgres.url()])?,
-        Sidecar::start_in_line(&cluster.sidecar(&programs.bellwether, "web-0"))?,
+        Sidecar::start_in_line(&cluster.sidecar_of(&programs.bellwether, "web-0"))?,
         sidecar_on(&etcd, programs, 0)?,
     ];
     let [on_file, on_postgres, on_lease, on_etcd] = sidecars.each_ref().map(|sidecar| -> Cycle {

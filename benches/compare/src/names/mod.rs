@@ -68,7 +68,7 @@ fn new_etcd() -> Result<EtcdCluster> {
 
 fn start_sidecar(programs: &Programs, number: usize, store: [&str; 2]) -> Result<Sidecar> {
     let sidecar =
-        Sidecar::start(&SidecarOptions::new(&programs.bellwether, &format!("web-{number}"), &[]).with(&store))?;
+        Sidecar::start(&SidecarOptions::of(&programs.bellwether, &format!("web-{number}"), &[]).with(&store))?;
     sidecar.wait_until_in_line()?;
     Ok(sidecar)
 }

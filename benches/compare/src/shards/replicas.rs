@@ -145,7 +145,7 @@ impl<'a> Replicas<'a> {
 
     fn start_sidecar(&mut self) -> Result<()> {
         self.started += 1;
-        let mut options = SidecarOptions::new(&self.programs.bellwether, &format!("web-{}", self.started), &[]);
+        let mut options = SidecarOptions::of(&self.programs.bellwether, &format!("web-{}", self.started), &[]);
         options.arguments = self.store.flags();
         let sidecar = Sidecar::start_in_line(&options.with(self.flags))?;
         let idle_bytes = held(sidecar.pid())?.anonymous;

@@ -29,7 +29,7 @@ const EXPIRY: Duration = Duration::from_secs(2);
 async fn leaders_are_told_to_stop(validity: Duration) -> Result<()> {
     let etcd = EtcdCluster::start(three_members()).await?;
     let validity_text = format!("{}ms", validity.as_millis());
-    let (mut group, mut lead) = five(etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", &validity_text]])?;
+    let (mut group, mut lead) = five(&etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", &validity_text]])?;
     let what = format!("SIGTERM of the leader, answers valid for {validity:?}: time without a leader");
     let mut figures = BoundedDurations::new(&what, Duration::ZERO..=validity + HANDOVER);
     for _ in 0..trials(4, SOAK_TRIALS)? {
@@ -62,7 +62,7 @@ async fn on_sigterm_with_answers_that_promise_nothing_nobody_leads_for_at_most_h
 async fn leaders_are_killed(ttl: u64, in_make_test: usize) -> Result<()> {
     let etcd = EtcdCluster::start(three_members()).await?;
     let lease = ["--lease-ttl", &format!("{ttl}s")];
-    let (mut group, mut lead) = five(etcd.endpoints(), &[&lease, &VALID_UNTIL_LEASE_END])?;
+    let (mut group, mut lead) = five(&etcd.endpoints(), &[&lease, &VALID_UNTIL_LEASE_END])?;
     let (ttl, interval) = (Duration::from_secs(ttl), Duration::from_secs(ttl) / 3);
     let what = format!("kill -9 of the leader, lease {ttl:?}: to the next leader's 200");
     let mut figures = BoundedDurations::new(&what, ttl.saturating_sub(interval)..=ttl + EXPIRY);

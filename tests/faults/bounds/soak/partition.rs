@@ -30,7 +30,7 @@ async fn the_leader_is_cut_off(how: &str, bound: Duration, cut: impl Fn(&Proxy))
     for _ in 0..trials(1, SOAK_TRIALS)? {
         let (proxies, through_proxies) = proxies(&etcd)?;
         let (mut group, old) =
-            five_with_the_leader_behind(&through_proxies, etcd.endpoints(), &[&TIMINGS, &VALID_UNTIL_LEASE_END])?;
+            five_with_the_leader_behind(&through_proxies, &etcd.endpoints(), &[&TIMINGS, &VALID_UNTIL_LEASE_END])?;
         let begin = Moment::now();
         proxies.iter().for_each(&cut);
         let no = group.wait_for_not_leading(&old.name, begin)?;

@@ -28,7 +28,7 @@ enum Outage {
 /// The etcd leader and one follower are away for a minute. No sidecar leads beyond `until`, and none has to be restarted.
 async fn a_minute_without_a_majority(way: Outage) -> Result<()> {
     let mut etcd = EtcdCluster::start(three_members()).await?;
-    let (mut group, lead) = five(etcd.endpoints(), &[&VALID_UNTIL_LEASE_END])?;
+    let (mut group, lead) = five(&etcd.endpoints(), &[&VALID_UNTIL_LEASE_END])?;
     let leader = etcd.wait_for_leader().await?;
     let lost = [leader, (leader + 1) % 3];
     for member in lost {

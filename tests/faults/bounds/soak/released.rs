@@ -14,7 +14,7 @@ use support::{HttpClient, Moment, PATIENCE, Sidecar, SidecarOptions, figure, rel
 
 use crate::bounds::SOAK_TRIALS;
 use crate::bounds::scene::three_members;
-use crate::fixture::{BINARY, one_member};
+use crate::fixture::one_member;
 
 const VERSIONS: [&str; 2] = ["released", "new"];
 const TIMINGS: [&str; 4] = ["--keepalive-interval", "1s", "--answer-validity", "0s"];
@@ -34,12 +34,12 @@ const GROUP: Group =
     Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_secs(2), stop_within: None };
 
 fn programs(released: PathBuf) -> [PathBuf; 2] {
-    [released, BINARY.into()]
+    [released, support::program().into()]
 }
 
 /// Two sidecars that hand over to each other. The pollers are slow, because they only serve the judgement.
 fn pair(etcd: &EtcdCluster, election: &str, program: &Path) -> Result<SidecarGroup> {
-    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&TIMINGS])
+    let mut group = SidecarGroup::new(&etcd.endpoints(), &[&TIMINGS])
         .in_election(election)
         .polled_every(Duration::from_millis(100));
     for name in ["a", "b"] {
@@ -119,7 +119,7 @@ fn requests(etcd: &EtcdCluster) -> Result<BTreeMap<String, u32>> {
 fn busy_sidecars(etcd: &EtcdCluster, program: &Path, lock: &str) -> Result<(Vec<Sidecar>, Vec<Owner>)> {
     let (mut sidecars, mut owners, ledger) = (Vec::new(), Vec::new(), SharedLedger::default());
     for name in ["a", "b", "c"] {
-        let sidecar = Sidecar::start(&SidecarOptions::new(program, name, &etcd.endpoints()).with(&["--lock", lock]))?;
+        let sidecar = Sidecar::start(&SidecarOptions::of(program, name, &etcd.endpoints()).with(&["--lock", lock]))?;
         let taken = sidecar.request("POST", &format!("/locks/{name}?owner=test&valid_for=1h&wait=10s"), &[])?;
         ensure!(taken.status == 200, "{}", taken.text());
         owners.push(Owner::start(sidecar.http(), name, GROUP, &ledger)?);

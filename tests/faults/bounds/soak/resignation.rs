@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use support::amount::trials;
-use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 
 use crate::bounds::SOAK_TRIALS;
@@ -16,7 +15,7 @@ use crate::resignation::{INTERVAL, PLAIN, SHORT, resign};
 async fn measure(target: &'static str, bound: RangeInclusive<Duration>) -> Result<()> {
     let mut verdicts = Vec::new();
     for lock in Lock::ALL {
-        let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+        let store = LockStore::start(lock).await?;
         let what = format!("bellwether resign, --lock {lock}, {target} every {INTERVAL:?}: time without a leader");
         let mut figures = BoundedDurations::new(&what, bound.clone());
         for it in resign(&store, &[], target, trials(4, SOAK_TRIALS)?.try_into()?)? {

@@ -13,8 +13,8 @@ impl Checked {
     ///
     /// # Errors
     /// When it has another exit code.
-    pub fn run(binary: &str, arguments: &[&[&str]], code: i32) -> Result<Self> {
-        Self::of(Command::new(binary).env_clear().arg("check").args(arguments.concat()), code)
+    pub fn run(arguments: &[&[&str]], code: i32) -> Result<Self> {
+        Self::of(crate::bellwether().arg("check").args(arguments.concat()), code)
     }
 
     /// The same for a prepared command.

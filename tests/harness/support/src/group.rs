@@ -4,7 +4,6 @@
 #![expect(clippy::missing_errors_doc, reason = "each method fails if there is no such sidecar, or if it waits in vain")]
 
 use std::ops::{Deref, DerefMut};
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -26,6 +25,9 @@ const JEOPARDY: &str = "bellwether_jeopardy_episodes_total";
 
 /// A lease that no test outlives. So nothing in the test happens because the lease expired.
 pub const NEVER_EXPIRES: [&str; 2] = ["--lease-ttl", "10m"];
+/// For tests in which a term must go on. The lease and the reconnect window are longer than any pause of a busy machine.
+/// Renewals are frequent, because these tests wait for them.
+pub const STEADY: [&str; 6] = ["--lease-ttl", "10m", "--reconnect-window", "5m", "--keepalive-interval", "300ms"];
 
 /// An answer with status 200.
 #[derive(Clone, Debug)]
@@ -106,9 +108,8 @@ impl DerefMut for SidecarGroup {
 
 impl SidecarGroup {
     /// An election whose sidecars get these arguments. The endpoints are empty unless the lock is in etcd.
-    pub fn new(binary: impl AsRef<Path>, etcd_endpoints: Vec<String>, arguments: &[&[&str]]) -> Self {
-        let common =
-            SidecarOptions { etcd_endpoints, ..SidecarOptions::new(binary, "", &[]).with(&arguments.concat()) };
+    pub fn new(etcd_endpoints: &[String], arguments: &[&[&str]]) -> Self {
+        let common = SidecarOptions::new("", etcd_endpoints).with(&arguments.concat());
         let polling = Some(PollerOptions { timeout: PATIENCE, ..PollerOptions::default() });
         Self { common, polling, members: Vec::new(), more: Vec::new() }
     }

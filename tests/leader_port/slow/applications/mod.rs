@@ -17,7 +17,7 @@ use support::{Process, eventually, skip, tools, wait_for};
 use tempfile::TempDir;
 
 use super::clients::{build_go, missing_program};
-use crate::fixture::{BINARY, HTTP, Replica};
+use crate::fixture::{HTTP, Replica};
 use crate::kept::{self, Kept, VERSIONS};
 use crate::script::End;
 
@@ -46,7 +46,7 @@ impl Site {
         }
         for (at, way) in ["through the leader", "through a standby"].into_iter().enumerate() {
             let (store, folder) = (LockStore::file()?, TempDir::new()?);
-            let replicas: [_; 2] = Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&HTTP))?.into();
+            let replicas: [_; 2] = Replica::bare_pair(|name| store.sidecar(name).with(&HTTP))?.into();
             let (address, port, output) = (replicas[0].application, replicas[at].port, folder.path().join("output"));
             let mut command = command(&address.to_string(), folder.path())?;
             command.stdout(File::create(&output)?);

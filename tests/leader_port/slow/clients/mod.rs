@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
-use support::etcd::EtcdOptions;
 use support::ports::free_loopback_address;
 use support::sidecar::{Lock, LockStore};
 use support::{Moment, Process, amount, figure, skip, wait_for, wait_until};
 use tempfile::TempDir;
 
-use crate::fixture::{BINARY, HTTP, Replica, TCP, leader_among};
+use crate::fixture::{HTTP, Replica, TCP, leader_among};
 use crate::web::{self, Seen};
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/leader_port/slow/clients");
@@ -83,11 +82,11 @@ fn start_clients(ports: &[SocketAddr], nginx: SocketAddr, folder: &Path) -> Resu
 
 /// Returns the number of failed requests of each client.
 async fn failures(protocol: [&str; 2], resignations: usize, stops: usize) -> Result<Vec<usize>> {
-    let (store, folder) = (LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?, TempDir::new()?);
+    let (store, folder) = (LockStore::start(Lock::Etcd).await?, TempDir::new()?);
     let (mut replicas, seen) = (Vec::new(), Seen::default());
     for name in ["web-0", "web-1", "web-2"] {
         // A request ends in this time on a busy machine too.
-        let options = store.sidecar(BINARY, name).with(&protocol).with(&["--answer-validity", "3s"]);
+        let options = store.sidecar(name).with(&protocol).with(&["--answer-validity", "3s"]);
         replicas.push(Replica::without_application(options)?);
         web::start(replicas[replicas.len() - 1].application, &seen).await?;
     }

@@ -5,9 +5,8 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use support::judged::{Trial, until_judged};
 use support::postgres::{Postgres, url_of};
+use support::sidecar::on_postgres::{once, sidecar};
 use support::{Proxy, Sidecar, wait_for};
-
-use crate::harness::{once, sidecar};
 
 const SHORT: [&str; 2] = ["--lease-ttl", "5s"];
 /// For how long a process waits for the other hosts after a primary has answered.

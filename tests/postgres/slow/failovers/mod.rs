@@ -11,9 +11,8 @@ use election::Election;
 use nix::sys::signal::Signal;
 use support::postgres::{Postgres, url_of};
 use support::rig::stores::postgres::WRITTEN_HERE;
+use support::sidecar::on_postgres::sidecar;
 use support::{Audit, Moment, Proxy};
-
-use crate::harness::sidecar;
 
 /// A lease that lasts longer than any test, and is renewed often.
 const LONG: [&str; 4] = ["--lease-ttl", "600s", "--keepalive-interval", "200ms"];

@@ -7,8 +7,6 @@ use support::rig::stores::postgres::{FAILOVERS, LOST_CLAIMS, SHORT_TIMINGS};
 use support::rig::stores::run_on_its_store;
 use support::sidecar::Lock;
 
-use crate::harness::BINARY;
-
 /// One trial in six has two failovers, so a round of `make soak` has 200.
 const SOAK_TRIALS: usize = 172;
 
@@ -21,7 +19,7 @@ mod trials {
             flags: SHORT_TIMINGS,
             trials: trials(FAILOVERS.len(), SOAK_TRIALS)?,
             only: FAILOVERS.map(|(name, ..)| name.to_owned()).into(),
-            ..Plan::new(BINARY, Lock::Postgres)?
+            ..Plan::new(Lock::Postgres)?
         };
         let lost_claims = run_on_its_store(&plan)?.count(LOST_CLAIMS);
         // Two kinds of failovers lose a claim. Without lost claims this test proves little.

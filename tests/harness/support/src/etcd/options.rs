@@ -99,6 +99,17 @@ impl EtcdOptions {
             ..Self::default()
         }
     }
+
+    /// On a busy machine three members would lose their leader again and again with the times of [`fast`](Self::fast).
+    #[must_use]
+    pub fn three_members() -> Self {
+        Self {
+            members: 3,
+            heartbeat_interval: Duration::from_millis(50),
+            election_timeout: Duration::from_millis(500),
+            ..Self::fast()
+        }
+    }
 }
 
 /// Which etcd to start: `BELLWETHER_ETCD`, else `etcd` on the PATH.

@@ -38,7 +38,7 @@ impl<S: Scenario> Rig<S> {
         let ledger = SharedLedger::default();
         let polling = PollerOptions { interval: plan.poll_interval, timeout: POLL_TIMEOUT, ..Default::default() };
         let mut rig = Self {
-            candidates: SidecarGroup::new(&plan.binary, Vec::new(), &[]).polled(Some(polling)),
+            candidates: SidecarGroup::new(&[], &[]).polled(Some(polling)),
             heartbeats: Vec::new(),
             clocks: Vec::new(),
             locks: (plan.amounts().names > 0).then(|| Clients::new(&ledger, plan.amounts())),

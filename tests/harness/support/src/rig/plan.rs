@@ -24,7 +24,6 @@ const SOAK_TIME: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug)]
 pub struct Plan {
-    pub binary: PathBuf,
     pub lock: Lock,
     /// The flags of every sidecar. The bounds are made for the default: a lease of 5 s.
     pub flags: &'static [&'static str],
@@ -54,9 +53,8 @@ pub struct Plan {
 
 impl Plan {
     /// One election, in which faults strike one at a time. Order and safety are judged.
-    pub fn new(binary: &str, lock: Lock) -> Result<Self> {
+    pub fn new(lock: Lock) -> Result<Self> {
         Ok(Self {
-            binary: binary.into(),
             lock,
             flags: &["--lease-ttl", "5s"],
             sabotage: None,
@@ -108,7 +106,7 @@ impl Plan {
     }
 
     /// The plan of `make faults`, from the variables that the Makefile sets. `root` is the folder of the repository.
-    pub fn of_make_faults(binary: &str, root: &str) -> Result<Self> {
+    pub fn of_make_faults(root: &str) -> Result<Self> {
         let variable = |name| env::var(format!("BELLWETHER_FAULTS_{name}")).ok().filter(|text| !text.is_empty());
         let lock = variable("LOCK").unwrap_or_else(|| Lock::Etcd.to_string());
         let locks = Lock::ALL.map(|lock| lock.to_string()).join(", ");
@@ -116,15 +114,13 @@ impl Plan {
         let only = variable("ONLY").map(|names| names.split(',').map(|name| name.trim().to_owned()).collect());
         let what = variable("WHAT");
         let plan = Self {
-            // A build can replace the program during a long run. A copy is safe from that.
-            binary: env::var_os("BELLWETHER_BIN").map_or_else(|| binary.into(), PathBuf::from),
             duration: variable("DURATION").map_or(Ok(SOAK_TIME), |text| duration_of(&text))?,
             mixes: only.is_none(),
             only: only.unwrap_or_default(),
             has_bounds: true,
             sabotage: variable("CONTROL").map(|name| &*name.leak()),
             folder: Some(PathBuf::from(root).join("target/faults").join(what.as_deref().unwrap_or("soak"))),
-            ..Self::new(binary, lock)?.polled_fast()
+            ..Self::new(lock)?.polled_fast()
         };
         Ok(match what.as_deref().unwrap_or("election") {
             "election" => plan,
@@ -137,7 +133,7 @@ impl Plan {
 
     /// A plain store for the plan's lock, with one server at most.
     pub fn start_store(&self) -> Result<LockStore> {
-        block_on(LockStore::start(self.lock, EtcdOptions::fast()))
+        block_on(LockStore::start_with(self.lock, EtcdOptions::fast()))
     }
 
     /// The command that repeats this order of faults.

@@ -18,7 +18,9 @@ use crate::ports::free_loopback_address;
 use crate::process::Process;
 use crate::{Wait, secrets, wait_for, wait_for_some};
 
+mod files;
 pub mod memory;
+pub mod on_postgres;
 mod options;
 mod store;
 mod worker;

@@ -8,11 +8,11 @@ use anyhow::Result;
 
 use crate::lab::Host;
 use crate::postgres::forget_pg_variables;
+use crate::program;
 
 /// How to start a sidecar. Everything else stays at its default.
 #[derive(Clone, Debug)]
 pub struct SidecarOptions {
-    /// The binary: `env!("CARGO_BIN_EXE_bellwether")` in an integration test.
     pub binary: PathBuf,
     /// `--identity`
     pub identity: String,
@@ -33,7 +33,13 @@ pub struct SidecarOptions {
 impl SidecarOptions {
     /// A sidecar of this identity in the election `test`.
     #[must_use]
-    pub fn new(binary: impl AsRef<Path>, identity: &str, etcd_endpoints: &[String]) -> Self {
+    pub fn new(identity: &str, etcd_endpoints: &[String]) -> Self {
+        Self::of(program(), identity, etcd_endpoints)
+    }
+
+    /// The same with another program than the one under test.
+    #[must_use]
+    pub fn of(binary: impl AsRef<Path>, identity: &str, etcd_endpoints: &[String]) -> Self {
         Self {
             binary: binary.as_ref().to_owned(),
             identity: identity.to_owned(),

@@ -11,11 +11,11 @@ use strum::{Display, EnumString};
 use tempfile::TempDir;
 
 use super::SidecarOptions;
-use crate::Proxy;
 use crate::etcd::security::LOCK_KEY;
 use crate::etcd::{EtcdOptions, EtcdServer};
 use crate::kubernetes::{ApiServer, Content, PodSecurity};
 use crate::postgres::{self, Postgres};
+use crate::{Proxy, program};
 
 /// The record of the election `test` in the folder of a file lock.
 const RECORD: &str = "default.test.json";
@@ -61,7 +61,7 @@ enum Server {
 pub struct LockStore {
     server: Server,
     arguments: Vec<String>,
-    folder: TempDir,
+    pub(super) folder: TempDir,
 }
 
 impl LockStore {
@@ -74,13 +74,18 @@ impl LockStore {
         Ok(store.with("--lock-dir", folder.display()))
     }
 
-    /// Starts the server that this lock needs. `etcd` is for the locks in etcd.
-    pub async fn start(lock: Lock, etcd: EtcdOptions) -> Result<Self> {
+    /// Starts the server that this lock needs.
+    pub async fn start(lock: Lock) -> Result<Self> {
+        Self::start_with(lock, EtcdOptions::fast()).await
+    }
+
+    /// The same with these options for the locks in etcd.
+    pub async fn start_with(lock: Lock, etcd: EtcdOptions) -> Result<Self> {
         let store = Self::without_server(lock)?;
         Ok(match lock {
             Lock::File => Self::file()?,
             Lock::Postgres => {
-                let (server, password) = (Postgres::start()?, store.folder.path().join("password"));
+                let (server, password) = (Postgres::start()?, store.path("password"));
                 fs::write(&password, postgres::PASSWORD)?;
                 let store = store.with("--postgres-url", server.url());
                 let store = store.with("--postgres-password-file", password.display());
@@ -113,7 +118,7 @@ impl LockStore {
 
     /// The folder of a file lock.
     pub fn lock_dir(&self) -> PathBuf {
-        self.folder.path().join("locks")
+        self.path("locks")
     }
 
     /// The flags that name this store, for `run`, `exec`, `once` and `status`. They need no environment.
@@ -137,7 +142,7 @@ impl LockStore {
         let redirect = |text: &str| text.replace(&server.to_string(), &proxy.address().to_string());
         let mut arguments: Vec<String> = self.arguments.iter().map(|argument| redirect(argument)).collect();
         if let Some(kubeconfig) = arguments.iter_mut().skip_while(|flag| *flag != "--kubeconfig").nth(1) {
-            let copy = self.folder.path().join(format!("kubeconfig-{}", proxy.address().port()));
+            let copy = self.path(&format!("kubeconfig-{}", proxy.address().port()));
             fs::write(&copy, redirect(&fs::read_to_string(&kubeconfig)?))?;
             *kubeconfig = copy.display().to_string();
         }
@@ -146,8 +151,14 @@ impl LockStore {
 
     /// A sidecar of the election `test` in this store.
     #[must_use]
-    pub fn sidecar(&self, binary: impl AsRef<Path>, identity: &str) -> SidecarOptions {
-        SidecarOptions::new(binary, identity, &[]).with(&self.arguments())
+    pub fn sidecar(&self, identity: &str) -> SidecarOptions {
+        self.sidecar_of(program(), identity)
+    }
+
+    /// The same with another program than the one under test.
+    #[must_use]
+    pub fn sidecar_of(&self, binary: impl AsRef<Path>, identity: &str) -> SidecarOptions {
+        SidecarOptions::of(binary, identity, &[]).with(&self.arguments())
     }
 
     /// The file lock's record of the election `test`. `None`: no candidate has written it yet.
@@ -173,8 +184,7 @@ impl LockStore {
     pub fn empty_holder(&self, election: &str) -> Result<()> {
         match &self.server {
             Server::None => {
-                let (path, new) =
-                    (self.lock_dir().join(format!("default.{election}.json")), self.folder.path().join("new"));
+                let (path, new) = (self.lock_dir().join(format!("default.{election}.json")), self.path("record.new"));
                 let mut record: Value = serde_json::from_slice(&fs::read(&path)?)?;
                 record["holder"] = Value::Null;
                 fs::write(&new, record.to_string())?;

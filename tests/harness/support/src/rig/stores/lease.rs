@@ -6,16 +6,12 @@ use super::{NAMES, with_state_dir};
 use crate::Proxy;
 use crate::group::SidecarGroup;
 use crate::kubernetes::PodOptions;
+use crate::replicas::lease::RULES;
 use crate::replicas::{ACCOUNT, Replicas};
 use crate::rig::fault::{Area, Leaderless, OUTAGE, SHORT_OR_LONG};
 use crate::rig::{Fault, Plan, Rig, Scenario, common};
 
-/// The rights that a sidecar needs for the Lease `test`, and no others.
-pub const RULES: &str = "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, update],
-      resourceNames: [test]},
-    {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}]";
-
-/// The rights for named locks and for shards. They include those above.
+/// The rights for named locks and for shards. They include [`RULES`].
 const RULES_OF_LOCKS: &str =
     "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update, delete]}]";
 
@@ -24,7 +20,7 @@ pub(super) struct Lease(Replicas);
 impl Lease {
     pub fn start(plan: &Plan) -> Result<Self> {
         // It stays empty: the sidecars join the rig.
-        let group = SidecarGroup::new(&plan.binary, Vec::new(), &[]);
+        let group = SidecarGroup::new(&[], &[]);
         Replicas::alone(group, if plan.load.is_some() { RULES_OF_LOCKS } else { RULES }).map(Self)
     }
 }
