@@ -35,3 +35,7 @@ test("the exit is reported although its thread starts late", async (t) => {
 test("a sidecar that does not respond delays the exit only briefly, and the log says what follows", async (t) => {
   assert.match((await exit(t, "0", undefined)).log, /has timed out, so .*; run bellwether resign/);
 });
+
+test("a report that the sidecar refuses is logged", async (t) => {
+  assert.match((await exit(t, "0", [400, { error: "no" }])).log, /refuses the report, so no other replica/);
+});

@@ -5,7 +5,7 @@ import subprocess
 import time
 
 from programs import Programs
-from scripted import yes
+from scripted import PATIENCE, yes
 
 # The kernel may give a signal to any thread. With this setup, the main thread never gets one.
 SIGNALS_ELSEWHERE = """
@@ -203,3 +203,9 @@ class Processes(Programs):
         self.assert_prints(process, "False True", "True", "True False")
         self.assertEqual([request.path for request in self.given_back()], ["/locks/child", "/locks/parent"])
         self.assertEqual(len({request.query["owner"] for request in self.requests}), 2)
+
+    def test_a_report_of_the_exit_that_the_sidecar_refuses_is_logged(self) -> None:
+        self.script, self.endings = [yes()], [(204, {}), (400, {"error": "no"})]
+        _, log = self.start("bellwether.leadership()(print)()").communicate(timeout=PATIENCE)
+        self.assertEqual([request.query.get("exited") for request in self.given_back()], [None, "true"])
+        self.assertIn("no other replica takes over", log)

@@ -184,4 +184,25 @@ class ProtocolTest {
                     .hasSize(2);
         }
     }
+
+    static final class LeadsOnce {
+        private LeadsOnce() {}
+
+        public static void main(String[] arguments) throws Exception {
+            new Sidecar(arguments[0], Duration.ofMinutes(1)).lead(hold -> {});
+        }
+    }
+
+    @Test
+    void aReportOfTheExitThatTheSidecarRefusesIsLogged() throws Exception {
+        try (var server = new ScriptedSidecar(
+                it -> it.contains("exited") ? http(400, "{'error':'no'}") : leader(it, 200, "'valid_for_ms':600000"))) {
+            String java = System.getProperty("java.home") + "/bin/java";
+            String classPath = System.getProperty("java.class.path");
+            var process = new ProcessBuilder(java, "-cp", classPath, LeadsOnce.class.getName(), server.api())
+                    .redirectErrorStream(true)
+                    .start();
+            assertThat(process.inputReader().readAllAsString()).contains("another replica may not take over");
+        }
+    }
 }
