@@ -3,10 +3,11 @@
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_net::resolver::{self, Stream};
+use bellwether_process::mutex::Mutex;
 use futures_util::FutureExt as _;
 use hyper::Uri;
 use hyper_util::rt::TokioIo;
@@ -25,9 +26,9 @@ pub(super) fn tcp() -> BoxCloneSyncService<Uri, TokioIo<Stream>, io::Error> {
         let last_peer = Arc::clone(&last_peer);
         async move {
             let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
-            let after = *last_peer.lock().unwrap_or_else(PoisonError::into_inner);
+            let after = *last_peer.lock();
             let stream = resolver::connect(uri.host().unwrap_or_default(), port, after).await?;
-            *last_peer.lock().unwrap_or_else(PoisonError::into_inner) = Some(stream.peer());
+            *last_peer.lock() = Some(stream.peer());
             Ok(TokioIo::new(stream))
         }
     }))

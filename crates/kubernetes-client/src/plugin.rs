@@ -5,12 +5,13 @@
 
 use std::io::{self, IsTerminal as _};
 use std::process::{Command, Output, Stdio};
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bellwether_process::input::{HumanDuration, printable, redacted};
+use bellwether_process::mutex::Mutex;
 use bellwether_process::{clock, timestamps};
 use bellwether_types::time::WallTime;
 use kube::config::{AuthInfo, ExecConfig, ExecInteractiveMode};
@@ -53,7 +54,7 @@ struct Login {
 /// runs again only after that time. A message has the file's name first, then this error.
 pub(super) fn log_in(user: &mut AuthInfo) -> Result<Option<WallTime>, String> {
     let Some(plugin) = user.exec.take() else { return Ok(None) };
-    let mut login = LOGIN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut login = LOGIN.lock();
     login.take_if(|result| result.as_ref().is_ok_and(|login| has_passed(login.expires_at)));
     let has_terminal = io::stdin().is_terminal();
     let limit = if has_terminal { TERMINAL_TIMEOUT } else { UNATTENDED_TIMEOUT };
@@ -152,7 +153,7 @@ mod tests {
         };
         let first = token();
         assert_eq!(token(), first);
-        LOGIN.lock().unwrap().as_mut().unwrap().as_mut().unwrap().expires_at = Some(clock::now().wall);
+        LOGIN.lock().as_mut().unwrap().as_mut().unwrap().expires_at = Some(clock::now().wall);
         assert_ne!(token(), first);
     }
 }

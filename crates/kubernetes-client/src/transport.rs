@@ -4,11 +4,12 @@
 //! probably lead to the same frozen server. They are also left when requests keep failing.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bellwether_net::adaptive_timeout::{AdaptiveTimeout, NoResponse};
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_process::timestamps::millis;
 use bellwether_types::failing_connection::ConnectionFailures;
 use bellwether_types::response_time::response_limit;
@@ -122,7 +123,7 @@ impl Transport {
 
     /// Whether new connections fail too.
     pub(super) fn is_unreachable(&self) -> bool {
-        self.state().is_unreachable
+        self.state.lock().is_unreachable
     }
 
     pub(super) async fn send(self: Arc<Self>, request: Request<Body>) -> Result<Response<Incoming>, BoxError> {
@@ -132,14 +133,14 @@ impl Transport {
         let of_reads = if is_list { &self.lists } else { &self.gets };
         let timeout = if request.method() == Method::GET { of_reads } else { &self.writes };
         let (head, body) = request.into_parts();
-        let (body, pool) = (body.collect_bytes().await?, Arc::clone(&self.state().pool));
+        let (body, pool) = (body.collect_bytes().await?, Arc::clone(&self.state.lock().pool));
         let request = Request::from_parts(head.clone(), Body::from(body.clone()));
         let response = timeout.wait(self.attempt_timeout.get(), pool(request), || {
             let mut result = self.begin_second_try(self.probe(&head, &body, is_list));
             async move { result.wait_for(Option::is_some).await.is_ok_and(|result| *result == Some(true)) }
         });
         let response = response.await.map_err(GivenUp)??;
-        let (mut state, now) = (self.state(), clock::now().boot);
+        let (mut state, now) = (self.state.lock(), clock::now().boot);
         state.note_response();
         if is_result(&response) {
             state.failures.on_success(now);
@@ -171,7 +172,7 @@ impl Transport {
         self: &Arc<Self>,
         (kind, request): (ProbeKind, Request<Body>),
     ) -> watch::Receiver<Option<bool>> {
-        let (mut state, now, attempt_timeout) = (self.state(), clock::now().boot, self.attempt_timeout.get());
+        let (mut state, now, attempt_timeout) = (self.state.lock(), clock::now().boot, self.attempt_timeout.get());
         // No renewal waits for a list, so a silent server gets few connections for lists.
         let shared_for = if kind == ProbeKind::List { response_limit(attempt_timeout) } else { attempt_timeout / 2 };
         if let Some((began, result)) = &state.newest[kind as usize]
@@ -189,10 +190,6 @@ impl Transport {
         let second_try = SecondTry { transport, pool: (self.new_pool)(), responses_before, result };
         state.second_tries.spawn(second_try.run(request, response_limit(attempt_timeout).saturating_mul(2)));
         receiver
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -221,7 +218,7 @@ impl SecondTry {
         };
         let has_response = matches!(timeout(limit, read).await, Ok(Ok(())));
         let Some(transport) = self.transport.upgrade() else { return };
-        let mut state = transport.state();
+        let mut state = transport.state.lock();
         let is_first = state.responses == self.responses_before;
         if !has_response {
             state.is_unreachable |= is_first;

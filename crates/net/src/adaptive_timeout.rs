@@ -1,11 +1,11 @@
 //! Waits for a store's response by the rule of [`bellwether_types::response_time`].
 
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bellwether_process::clock;
 use bellwether_process::input::HumanDuration;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::response_time::{OVERTAKEN, ResponseTime, response_limit};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -17,7 +17,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Remembers the response time of one kind of request. Reads and writes need one each, because a slow disk delays only
 /// the writes.
 #[derive(Debug, Default)]
-pub struct AdaptiveTimeout(Mutex<ResponseTime>);
+pub struct AdaptiveTimeout {
+    last: Mutex<ResponseTime>,
+}
 
 /// The request was given up. The store may still carry it out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,13 +43,13 @@ impl AdaptiveTimeout {
         tokio::select! {
             biased;
             response = request => {
-                self.last().note(clock::now().boot.since(sent));
+                self.last.lock().note(clock::now().boot.since(sent));
                 Ok(response)
             }
             () = sleep(limit) => Err(NoResponse { waited: limit, is_overtaken: false }),
             () = get_through(overdue_after, attempt_timeout, second_try) => {
                 // The store may be slow for this kind of request alone, so the next one gets more time.
-                self.last().note(overdue_after);
+                self.last.lock().note(overdue_after);
                 Err(NoResponse { waited: overdue_after, is_overtaken: true })
             }
         }
@@ -55,16 +57,12 @@ impl AdaptiveTimeout {
 
     /// After which time a request that is sent now is overdue.
     pub fn overdue_after(&self, attempt_timeout: Duration) -> Duration {
-        self.last().overdue_after(attempt_timeout)
+        self.last.lock().overdue_after(attempt_timeout)
     }
 
     /// Whether the last response has taken so long that the next one may well be overdue.
     pub fn is_slow(&self, attempt_timeout: Duration) -> bool {
-        self.last().expected_max() > attempt_timeout
-    }
-
-    fn last(&self) -> MutexGuard<'_, ResponseTime> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last.lock().expected_max() > attempt_timeout
     }
 }
 

@@ -9,12 +9,12 @@ use std::future::pending;
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
 
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::time::Instant;
 use futures_util::future::{BoxFuture, Fuse, FusedFuture as _};
 use futures_util::stream::FuturesUnordered;
@@ -83,7 +83,7 @@ impl Name {
 }
 
 fn name_of(host: &str) -> watch::Sender<Name> {
-    NAMES.lock().unwrap_or_else(PoisonError::into_inner).entry(host.to_owned()).or_default().clone()
+    NAMES.lock().entry(host.to_owned()).or_default().clone()
 }
 
 /// Changes a name without waking those who wait for the end of a look-up.

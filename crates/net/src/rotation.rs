@@ -1,8 +1,8 @@
 //! Credentials that have worked can be refused for a while, because the server and the files do not change at the same moment.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bellwether_process::mutex::Mutex;
 use bellwether_types::time::Instant;
 
 /// A kubelet needs up to a minute and a half to bring a changed Secret into a pod.
@@ -10,7 +10,9 @@ const ROTATION_MAX: Duration = Duration::from_secs(120);
 
 /// Tells a refusal that may still pass from a final one.
 #[derive(Default)]
-pub struct Rotation(Mutex<State>);
+pub struct Rotation {
+    state: Mutex<State>,
+}
 
 #[derive(Clone, Copy, Default)]
 enum State {
@@ -23,12 +25,12 @@ enum State {
 impl Rotation {
     /// The server has accepted the credentials.
     pub fn on_accepted(&self) {
-        *self.state() = State::Accepted;
+        *self.state.lock() = State::Accepted;
     }
 
     /// Returns whether the refusal may still pass. A wrong setting never does, so it is reported at once.
     pub fn on_refused(&self, now: Instant) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         match *state {
             State::NeverAccepted => false,
             State::Accepted => {
@@ -37,10 +39,6 @@ impl Rotation {
             }
             State::RefusedSince(first) => now.since(first) < ROTATION_MAX,
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

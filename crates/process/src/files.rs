@@ -9,9 +9,10 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use nix::libc;
+
+use crate::mutex::Mutex;
 
 /// The limit for a file. A device file would never end, and a bundle of all public certificate authorities has a
 /// quarter of this size.
@@ -110,12 +111,11 @@ pub fn read(path: &Path) -> Result<Vec<u8>, FileFault> {
     if !path.metadata().is_ok_and(|file| file.file_type().is_fifo()) {
         return read_now(path);
     }
-    let pipes = || PIPES.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(content) = pipes().get(path) {
+    if let Some(content) = PIPES.lock().get(path) {
         return Ok(content.clone());
     }
     let content = read_now(path)?;
-    pipes().insert(path.to_owned(), content.clone());
+    PIPES.lock().insert(path.to_owned(), content.clone());
     Ok(content)
 }
 

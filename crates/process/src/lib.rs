@@ -7,6 +7,7 @@
 pub mod clock;
 pub mod files;
 pub mod input;
+pub mod mutex;
 pub mod random;
 pub mod signals;
 pub mod timestamps;

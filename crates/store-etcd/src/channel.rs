@@ -1,11 +1,12 @@
 //! Chooses the connection to one endpoint. A connection is replaced when it has closed, when its member has no leader,
 //! when calls keep failing on it, and when it stays silent although a spare connection gets a response.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bellwether_election::etcd::CallError;
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::failing_connection::ConnectionFailures;
 use bellwether_types::response_time::response_limit;
 use bellwether_types::time::Instant;
@@ -40,6 +41,7 @@ pub(super) struct Channel {
     state: Mutex<State>,
 }
 
+/// The fields do not depend on each other, so a panic leaves no partial change.
 #[derive(Default)]
 struct State {
     in_use: Option<Arc<Connection>>,
@@ -59,7 +61,7 @@ impl Channel {
 
     /// The connection for the next request. It may still be connecting.
     pub(super) fn connection(&self) -> Arc<Connection> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let usable = state.in_use.take().filter(|it| !(it.is_closed() || it.has_no_leader() && state.take_redial()));
         let connection = usable.unwrap_or_else(|| {
             state.failures.on_new_connection();
@@ -69,22 +71,22 @@ impl Channel {
     }
 
     pub(super) fn in_use(&self) -> Option<Arc<Connection>> {
-        self.state().in_use.clone()
+        self.state.lock().in_use.clone()
     }
 
     /// The next request makes a new connection. Open streams keep the old one.
     pub(super) fn redial(&self) {
-        self.state().in_use = None;
+        self.state.lock().in_use = None;
     }
 
     pub(super) fn on_success(&self) {
-        self.state().failures.on_success(clock::now().boot);
+        self.state.lock().failures.on_success(clock::now().boot);
     }
 
     /// Leaves a connection on which calls keep failing. Returns the error with its likely cause.
     pub(super) fn on_failure(&self, connection: &Arc<Connection>, error: CallError) -> CallError {
         if is_refusal(&error) && !connection.is_closed() {
-            let State { in_use, failures, .. } = &mut *self.state();
+            let State { in_use, failures, .. } = &mut *self.state.lock();
             in_use.take_if(|it| Arc::ptr_eq(it, connection) && failures.on_failure(clock::now().boot));
         }
         connection.on_failure(error)
@@ -93,7 +95,7 @@ impl Channel {
     /// Whether the endpoint serves a read. Callers share a check that has begun less than `age_max` ago.
     pub(super) fn is_healthy(&self, age_max: Duration) -> Shared<HealthCheck> {
         let (connection, now) = (self.connection(), clock::now().boot);
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let recent = state.health_check.as_ref().filter(|(began, _)| now.since(*began) < age_max);
         recent.and_then(|(_, check)| check.upgrade()).unwrap_or_else(|| {
             let check = async move { connection.is_healthy().await }.boxed().shared();
@@ -128,7 +130,7 @@ impl Channel {
 
     /// Tries spare connections in the background, until one of them or `silent` gets a response.
     pub(super) fn replace_if_silent(self: &Arc<Self>, silent: &Arc<Connection>, overdue_after: Duration) {
-        let (mut state, id) = (self.state(), Arc::downgrade(silent));
+        let (mut state, id) = (self.state.lock(), Arc::downgrade(silent));
         state.searches.retain_mut(|(_, task)| task.try_join_next().is_none());
         if state.searches.iter().any(|(connection, _)| connection.ptr_eq(&id)) {
             return;
@@ -158,16 +160,11 @@ impl Channel {
             if let Some(listener) = &self.listener {
                 listener.report().await;
             }
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.failures.on_new_connection();
             state.in_use = Some(spare);
         }
         silent.abandon(connection_replaced());
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // The fields do not depend on each other, so a panic leaves no partial change.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

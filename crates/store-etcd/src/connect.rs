@@ -4,12 +4,13 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bellwether_election::etcd::{CallError, CallErrorKind};
 use bellwether_net::{http_client, resolver};
+use bellwether_process::mutex::Mutex;
 use hyper::http::uri::InvalidUri;
 use hyper::{Method, StatusCode, Uri};
 use rustls::client::ResolvesClientCert;
@@ -80,12 +81,12 @@ impl ConnectionDiagnostics {
     }
 
     fn set_likely_cause(&self, likely_cause: Option<LikelyCause>) {
-        *self.likely_cause.lock().unwrap_or_else(PoisonError::into_inner) = likely_cause;
+        *self.likely_cause.lock() = likely_cause;
     }
 
     /// Adds the likely cause to an error, if the connection was closed before any data arrived.
     pub(super) fn explain(&self, error: CallError) -> CallError {
-        let likely_cause = *self.likely_cause.lock().unwrap_or_else(PoisonError::into_inner);
+        let likely_cause = *self.likely_cause.lock();
         match (error.kind, likely_cause) {
             (CallErrorKind::Unavailable, Some(likely_cause)) => likely_cause.explain(&error),
             _ => error,
@@ -158,7 +159,7 @@ impl Dialler {
 
     /// A name can stand for several members, and there is a reason why the last one is being left.
     pub(super) async fn connect_to_next_address(&self) -> Result<resolver::Stream, CallError> {
-        let last_peer = || self.last_peer.lock().unwrap_or_else(PoisonError::into_inner);
+        let last_peer = || self.last_peer.lock();
         let after = *last_peer();
         let tcp =
             resolver::connect(&self.host, self.port, after).await.map_err(|error| from_transport_error(&error))?;

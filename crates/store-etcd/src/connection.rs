@@ -3,11 +3,12 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bellwether_election::etcd::{CallError, CallErrorKind};
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::response_time::ResponseTime;
 use bellwether_types::time::Instant;
 use etcd_client::{Client, GetOptions};
@@ -140,7 +141,7 @@ impl Connection {
         self.state.diagnostics.note_response();
         let took = clock::now().boot.since(sent);
         self.state.response_time.send_modify(|time| time.note(took));
-        let mut fastest = self.state.fastest_response.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut fastest = self.state.fastest_response.lock();
         *fastest = Some(fastest.map_or(took, |fastest| fastest.min(took)));
         Ok(response.map(Body::new))
     }
@@ -165,7 +166,7 @@ impl Connection {
     pub(super) async fn queueing_delay(self: &Arc<Self>) -> Result<Duration, CallError> {
         let sent = clock::now().boot;
         self.read_with(None, GetOptions::new().with_serializable()).await?;
-        let fastest = *self.state.fastest_response.lock().unwrap_or_else(PoisonError::into_inner);
+        let fastest = *self.state.fastest_response.lock();
         Ok(clock::now().boot.since(sent).saturating_sub(fastest.unwrap_or_default()))
     }
 

@@ -5,10 +5,11 @@
 //! instead of refusing it, and would then count as down. So each connection checks a token before it uses it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bellwether_election::etcd::{CallError, CallErrorKind};
+use bellwether_process::mutex::Mutex;
 use bellwether_process::random::random;
 use bellwether_types::random::Random;
 use etcd_client::GetOptions;
@@ -127,7 +128,7 @@ impl Login {
 
     /// New connections then log in with the current password.
     pub(super) fn forget(&self) {
-        *lock(&self.latest) = None;
+        *self.latest.lock() = None;
     }
 
     pub(super) fn set_standby(&self, is_standby: bool) {
@@ -135,7 +136,7 @@ impl Login {
     }
 
     fn is_latest(&self, login: &Arc<TokenTask>) -> bool {
-        lock(&self.latest).as_ref().is_some_and(|latest| Arc::ptr_eq(latest, login))
+        self.latest.lock().as_ref().is_some_and(|latest| Arc::ptr_eq(latest, login))
     }
 
     /// Returns the latest login, and whether it has just begun on this connection because there was none to try.
@@ -144,7 +145,7 @@ impl Login {
         tried: Option<&Arc<TokenTask>>,
         connection: &Arc<Connection>,
     ) -> (Arc<TokenTask>, bool) {
-        let mut latest = lock(&self.latest);
+        let mut latest = self.latest.lock();
         latest.take_if(|latest| tried.is_some_and(|tried| Arc::ptr_eq(tried, latest)));
         let begins = latest.is_none();
         let begin = || TokenTask::spawn(connection, authenticate(Arc::clone(connection), self.auth.clone()));
@@ -172,7 +173,7 @@ impl EndpointLogin {
         connection: &Arc<Connection>,
         attempt_timeout: Duration,
     ) -> Arc<TokenTask> {
-        let mut current = lock(&self.current);
+        let mut current = self.current.lock();
         let refused = current.take_if(|task| !task.serves(connection)).and_then(|task| task.refused_token());
         Arc::clone(current.get_or_insert_with(|| {
             let (login, channel, connection) = (Arc::clone(&self.login), Arc::clone(channel), Arc::clone(connection));
@@ -187,7 +188,7 @@ impl EndpointLogin {
     }
 
     pub(super) fn is_pending(&self) -> bool {
-        lock(&self.current).as_ref().is_some_and(|task| task.result.borrow().is_none())
+        self.current.lock().as_ref().is_some_and(|task| task.result.borrow().is_none())
     }
 }
 
@@ -263,10 +264,6 @@ impl TokenRequest {
         }
         Ok(())
     }
-}
-
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The token counts as held back if two reads without it overtake a read with it. The read with the token is

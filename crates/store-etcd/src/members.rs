@@ -1,9 +1,10 @@
 //! Knows whether every member of the cluster has a version whose linearizable reads are never stale.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::ids::MemberId;
 use bellwether_types::time::Instant;
 
@@ -40,13 +41,13 @@ impl ReceivedReport {
 impl MemberReports {
     pub(super) fn note(&self, connection: &Arc<Connection>, report: MemberReport) {
         let (connection, now) = (Arc::downgrade(connection), clock::now().boot);
-        let mut received = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut received = self.0.lock();
         received.retain(|it| it.is_current(now) && !it.connection.ptr_eq(&connection));
         received.push(ReceivedReport { report, connection, at: now });
     }
 
     pub(super) fn all_have_fresh_reads(&self) -> bool {
-        let (received, now) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), clock::now().boot);
+        let (received, now) = (self.0.lock(), clock::now().boot);
         let current: Vec<_> = received.iter().filter(|it| it.is_current(now)).map(|it| &it.report).collect();
         show_fresh_reads(&current)
     }

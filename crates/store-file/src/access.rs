@@ -6,12 +6,13 @@
 use std::fs::File;
 use std::os::fd::{AsFd as _, BorrowedFd};
 use std::os::unix::fs::MetadataExt as _;
-use std::sync::{Arc, Mutex, Once, PoisonError};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use bellwether_election::{Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, SharedRecord};
 use bellwether_process::clock;
 use bellwether_process::input::HumanDuration;
+use bellwether_process::mutex::Mutex;
 use bellwether_store::record_lock::{RecordAccess, Reports};
 use bellwether_types::ids::{Revision, Server, Uid, WatchId};
 use bellwether_types::response_time::response_limit;
@@ -166,7 +167,7 @@ impl RecordFile {
     /// Returns for how long the file has been blank, if it is.
     fn note_blank(&self, is_blank: bool) -> Option<Duration> {
         let now = clock::now().boot;
-        let mut since = self.blank_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = self.blank_since.lock();
         *since = is_blank.then(|| since.unwrap_or(now));
         since.map(|since| now.since(since))
     }

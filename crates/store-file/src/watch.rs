@@ -3,10 +3,11 @@
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd, RawFd};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_election::RecordEvent;
+use bellwether_process::mutex::Mutex;
 use bellwether_store::record_lock::Reports;
 use bellwether_types::ids::WatchId;
 use nix::errno::Errno;
@@ -120,7 +121,7 @@ impl Watcher {
             (Arc::clone(&self.location), Arc::clone(inotify), self.folder, self.events);
         let added = threads.run(move || folder(&location).map(|path| shared.add_watch(&path, events))).await?;
         let added = added.map_err(|errno| self.fault(&errno.into()))?;
-        let before = self.watched.lock().unwrap_or_else(PoisonError::into_inner).replace(added);
+        let before = self.watched.lock().replace(added);
         if let Some(before) = before.filter(|before| *before != added) {
             // The kernel may have removed it with its folder.
             inotify.rm_watch(before).ok();

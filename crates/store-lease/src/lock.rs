@@ -1,12 +1,12 @@
 //! The Lease object that is the lock: the calls and the watch that the core requests.
 
 use std::future::pending;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bellwether_election::{RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, SharedRecord};
 use bellwether_kubernetes_client::ApiOperation;
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_store::LockReport;
 use bellwether_store::record_lock::{RecordAccess, Reports};
 use bellwether_types::ids::{Revision, Server, WatchId};
@@ -75,7 +75,7 @@ impl ElectionLease {
             RecordCall::Read => return self.read(reports).await.map(Some),
             RecordCall::Create(_) => self.leases.create(&object::blank(&self.leases.config.name)).await?,
             RecordCall::Write(write) => {
-                let last = self.last().clone();
+                let last = self.last.lock().clone();
                 let keeps_spec =
                     last.as_ref().is_some_and(|last| object::read(last).is_ok_and(|it| it.spec == write.spec));
                 let Some(object) = last.and_then(|last| object::with(last, &write)) else { return Ok(None) };
@@ -86,11 +86,11 @@ impl ElectionLease {
     }
 
     async fn read(&self, reports: &Reports) -> Result<RecordAnswer, LeaseError> {
-        let kept = self.last().as_ref().map(ResourceExt::resource_version);
+        let kept = self.last.lock().as_ref().map(ResourceExt::resource_version);
         let listed = self.list_and_fetch(reports).await?;
         let at = self.version(listed.metadata.resource_version.as_deref())?;
         // The list is newer than what was known before it, also if a restore has lowered the object's version.
-        self.last().take_if(|last| Some(last.resource_version()) == kept);
+        self.last.lock().take_if(|last| Some(last.resource_version()) == kept);
         let record = listed.items.into_iter().next().map(|object| self.keep_newest(object)).transpose()?;
         Ok(RecordAnswer::Read { record, at, server: Server::ONLY })
     }
@@ -98,7 +98,7 @@ impl ElectionLease {
     /// A LIST waits 3 s for a watch cache that lags, and a GET does not. So GETs show the object meanwhile.
     async fn list_and_fetch(&self, reports: &Reports) -> Result<ObjectList<DynamicObject>, LeaseError> {
         let (began, mut fetch_time) = (clock::now().boot, None);
-        let delay = self.read_time().expected_max().max(FETCH_DELAY);
+        let delay = self.read_time.lock().expected_max().max(FETCH_DELAY);
         let fetches = async {
             sleep(delay).await;
             loop {
@@ -118,12 +118,8 @@ impl ElectionLease {
             never = fetches => never,
         };
         let list_time = listed.is_ok().then(|| clock::now().boot.since(began));
-        self.read_time().note(fetch_time.or(list_time).unwrap_or_default());
+        self.read_time.lock().note(fetch_time.or(list_time).unwrap_or_default());
         listed
-    }
-
-    fn read_time(&self) -> MutexGuard<'_, ResponseTime> {
-        self.read_time.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reports every change until the API server ends the watch.
@@ -147,7 +143,7 @@ impl ElectionLease {
     /// Keeps the object for the next write, if it is the newest.
     fn keep_newest(&self, object: DynamicObject) -> Result<SharedRecord, LeaseError> {
         let read = object::read(&object).map_err(|fault| self.leases.fail(fault))?;
-        let mut last = self.last();
+        let mut last = self.last.lock();
         let known = last.as_ref().and_then(|last| object::version(last.metadata.resource_version.as_deref()).ok());
         if known.is_none_or(|known| read.version >= known) {
             *last = Some(object);
@@ -157,10 +153,6 @@ impl ElectionLease {
 
     fn version(&self, text: Option<&str>) -> Result<Revision, LeaseError> {
         object::version(text).map_err(|fault| self.leases.fail(fault))
-    }
-
-    fn last(&self) -> MutexGuard<'_, Option<DynamicObject>> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

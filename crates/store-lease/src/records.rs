@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bellwether_election::{Holder, RecordSpec};
 use bellwether_jobs::JobName;
 use bellwether_kubernetes_client::ATTEMPT_TIMEOUT;
+use bellwether_process::mutex::Mutex;
 use bellwether_process::timestamps::timestamp;
 use bellwether_store::{
     ConditionalWrite, NAMES_LISTED_MAX, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError,
@@ -91,7 +91,7 @@ impl Records for RecordLeases {
     }
 
     fn expect_renewal(&self, name: &JobName) {
-        self.known().note_run(name, true);
+        self.known.lock().note_run(name, true);
     }
 
     /// A Role for the lock can be limited to its name.
@@ -113,7 +113,7 @@ impl RecordLeases {
         requests: impl Future<Output = Result<T, LeaseError>> + Send + 'a,
     ) -> StoreCall<'a, T> {
         Box::pin(async move {
-            let is_renewed = name.is_some_and(|name| self.known().renewed_here.contains(name));
+            let is_renewed = name.is_some_and(|name| self.known.lock().renewed_here.contains(name));
             let requests = async {
                 if !is_renewed {
                     self.leases.obey_retry_after(ATTEMPT_TIMEOUT).await?;
@@ -126,7 +126,7 @@ impl RecordLeases {
 
     async fn get(&self, name: &JobName) -> Result<Option<DynamicObject>, LeaseError> {
         let found = self.leases.get(&object_name(&self.leases.config.name, name)).await?;
-        self.known().keep(name, found.as_ref());
+        self.known.lock().keep(name, found.as_ref());
         Ok(found)
     }
 
@@ -137,7 +137,8 @@ impl RecordLeases {
         version: Option<&Version>,
     ) -> Result<Option<DynamicObject>, LeaseError> {
         // An object without a record may have had one meanwhile, so it is always read again.
-        let kept = self.known().objects.get(name).filter(|object| version.is_some() && is_at(object, version)).cloned();
+        let kept =
+            self.known.lock().objects.get(name).filter(|object| version.is_some() && is_at(object, version)).cloned();
         if kept.is_some() { Ok(kept) } else { self.get(name).await }
     }
 
@@ -155,16 +156,12 @@ impl RecordLeases {
             object.metadata.resource_version.take_if(|_| Sabotage::NoRunCompare.is_on());
             self.leases.replace(&object).await?
         };
-        let mut known = self.known();
+        let mut known = self.known.lock();
         known.keep(name, written.as_ref());
         if written.is_some() {
             known.note_run(name, has_holder);
         }
         Ok(written)
-    }
-
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

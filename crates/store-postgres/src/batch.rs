@@ -1,9 +1,10 @@
 //! Behind a pooler, a connection carries one transaction in each round trip. That is too few for the renewals of many jobs
 //! on a slow network. So the statements that wait for the connection share its next transaction.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use bellwether_process::mutex::Mutex;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, WeakShared};
 
@@ -55,17 +56,17 @@ impl Batches {
         timeout: Duration,
     ) -> Column {
         let (place, results) = {
-            let mut newest = lock(&self.newest);
+            let mut newest = self.newest.lock();
             let joined = newest.as_ref().and_then(|batch| {
                 let results = batch.results.upgrade()?;
-                Some((add(lock(&batch.statements).as_mut()?, &statement)?, results))
+                Some((add(batch.statements.lock().as_mut()?, &statement)?, results))
             });
             joined.unwrap_or_else(|| {
                 let statements = Arc::new(Mutex::new(Some(vec![statement])));
                 let (owner, turn, unsent) = (Arc::clone(owner), Arc::clone(&self.turn), Arc::clone(&statements));
                 let results = async move {
                     let _turn = turn.lock().await;
-                    let all = lock(&unsent).take().unwrap_or_default();
+                    let all = unsent.lock().take().unwrap_or_default();
                     send(owner.session(), &all, timeout).await
                 };
                 let results = results.boxed().shared();
@@ -114,8 +115,4 @@ impl JobStatement {
     fn key(&self) -> &[Option<String>] {
         &self.values[..KEY_VALUES]
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

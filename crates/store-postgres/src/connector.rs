@@ -1,10 +1,11 @@
 //! Keeps one connection to the primary. The search for a new one outlives the calls that wait for it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bellwether_process::clock;
 use bellwether_process::input::printable;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::response_time::response_limit;
 use bellwether_types::time::Instant;
 use strum::IntoStaticStr;
@@ -78,7 +79,7 @@ impl Connector {
     /// The connection, if there is one that is fit for use.
     pub(super) fn current(&self) -> Option<Arc<Primary>> {
         self.close_if_idle(IDLE_MAX);
-        let (host, mut state) = (self.only_host().or_else(|| self.database.known().host), self.state());
+        let (host, mut state) = (self.only_host().or_else(|| self.database.known().host), self.state.lock());
         let is_fit = |it: &Primary| host.is_none_or(|host| host == it.host) && it.session.pipeline.is_open();
         state.current.take_if(|it| !is_fit(&it.primary));
         state.current.as_ref().map(|it| Arc::clone(&it.primary))
@@ -95,7 +96,7 @@ impl Connector {
                 return connected;
             }
             waited += interval;
-            let has_refusal = self.state().search.as_ref().is_some_and(|(search, _)| search.has_refusal());
+            let has_refusal = self.state.lock().search.as_ref().is_some_and(|(search, _)| search.has_refusal());
             if waited >= if has_refusal { attempt_timeout } else { response_limit(attempt_timeout) } {
                 return Err(self.explain_silence(PostgresError::silent(waited), None));
             }
@@ -112,12 +113,12 @@ impl Connector {
     }
 
     pub(super) fn is_replaced(&self, primary: &Arc<Primary>) -> bool {
-        self.state().newest.as_ptr() != Arc::as_ptr(primary)
+        self.state.lock().newest.as_ptr() != Arc::as_ptr(primary)
     }
 
     /// Another connection to the host that answered last.
     pub(super) async fn second_connection(&self) -> Connected {
-        let host = || self.only_host().or_else(|| Some(self.state().host));
+        let host = || self.only_host().or_else(|| Some(self.state.lock().host));
         let search = Search::new(&self.database, host());
         let keep_asking = async {
             loop {
@@ -135,7 +136,7 @@ impl Connector {
     pub(super) fn on_request(self: &Arc<Self>, attempt_timeout: Duration) {
         let now = clock::now().boot;
         let limit = now.after(response_limit(attempt_timeout));
-        if self.state().current.as_mut().is_some_and(|it| now >= *it.respond_by.get_or_insert(limit)) {
+        if self.state.lock().current.as_mut().is_some_and(|it| now >= *it.respond_by.get_or_insert(limit)) {
             self.begin_second_try();
         }
     }
@@ -147,7 +148,7 @@ impl Connector {
 
     /// A connection that responds before the second try stays.
     pub(super) fn on_response(&self, primary: &Arc<Primary>, is_blocked: bool, attempt_timeout: Duration) {
-        let (now, mut state) = (clock::now().boot, self.state());
+        let (now, mut state) = (clock::now().boot, self.state.lock());
         let Some(current) = state.current.as_mut().filter(|it| Arc::ptr_eq(&it.primary, primary)) else { return };
         (current.last_response, current.respond_by) = (now, None);
         current.blocked_since = is_blocked.then(|| current.blocked_since.unwrap_or(now));
@@ -161,32 +162,33 @@ impl Connector {
 
     /// No later call uses this connection. Those that wait on it still get their responses.
     pub(super) fn close(&self, primary: &Arc<Primary>) {
-        self.state().current.take_if(|it| Arc::ptr_eq(&it.primary, primary));
+        self.state.lock().current.take_if(|it| Arc::ptr_eq(&it.primary, primary));
     }
 
     /// Closes the connection if no call uses it, and none has had a response for so long.
     pub(super) fn close_if_idle(&self, idle_max: Duration) {
         let now = clock::now().boot;
-        self.state()
+        self.state
+            .lock()
             .current
             .take_if(|it| Arc::strong_count(&it.primary) == 1 && now.since(it.last_response) >= idle_max);
     }
 
     /// The next call searches for the primary again.
     pub(super) fn disconnect(&self) {
-        self.state().current = None;
+        self.state.lock().current = None;
     }
 
     /// Reports a fault that the caller has found in a response. Calls fail with it for a while.
     pub(super) fn refuse(&self, why: &str) -> PostgresError {
         self.disconnect();
-        let host = self.state().host;
+        let host = self.state.lock().host;
         self.fail(host, PostgresError::refused(why))
     }
 
     /// Adds the host's name to its failure. A refusal is repeated for a while.
     pub(super) fn fail(&self, host: usize, failure: PostgresError) -> PostgresError {
-        self.state().remember(self.database.summary(&[(host, failure)]))
+        self.state.lock().remember(self.database.summary(&[(host, failure)]))
     }
 
     /// Adds the likely causes, and names the host that was `asked`, or else the hosts of the search.
@@ -194,7 +196,7 @@ impl Connector {
         if self.database.known().has_synchronous_names {
             silent.message += "; if a synchronous replica server is away, each commit waits for it";
         }
-        let state = self.state();
+        let state = self.state.lock();
         let (None, Some((search, _))) = (asked, &state.search) else {
             return self.database.summary(&[(asked.map_or(state.host, |it| it.host), silent)]);
         };
@@ -207,7 +209,7 @@ impl Connector {
 
     /// Begins the search or joins it. Its result is `None` if the current connection responds first.
     fn search(self: &Arc<Self>) -> Result<impl Future<Output = Option<Connected>> + use<>, PostgresError> {
-        let (now, only, mut state) = (clock::now().boot, self.only_host(), self.state());
+        let (now, only, mut state) = (clock::now().boot, self.only_host(), self.state.lock());
         if let Some((refusal, _)) = state.refusal.as_ref().filter(|(_, at)| now.since(*at) < REFUSAL_PAUSE) {
             return Err(refusal.clone());
         }
@@ -236,12 +238,12 @@ impl Connector {
     /// The connection whose response may still come in time. A new one needs no commit, so it would overtake each slow
     /// commit. It therefore takes this one's place only when the server is not working for this one, and is no former primary.
     fn awaited(&self) -> Option<Arc<Primary>> {
-        let (now, state) = (clock::now().boot, self.state());
+        let (now, state) = (clock::now().boot, self.state.lock());
         state.current.as_ref().filter(|it| it.respond_by.is_none_or(|by| now < by)).map(|it| Arc::clone(&it.primary))
     }
 
     fn finish_search(&self, found: Result<Primary, PostgresError>) -> Connected {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.search = None;
         let primary = Arc::new(found.map_err(|failure| state.remember(failure))?);
         self.log_change(&mut state, &primary);
@@ -289,10 +291,6 @@ impl Connector {
                 warn!(target: "bellwether_store_postgres::lasting", %table, "{}", printable(warning));
             }
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,9 +1,10 @@
 //! What the connections of one process share.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use bellwether_net::rotation::Rotation;
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_store::ElectionName;
 use bellwether_types::time::Instant;
 
@@ -103,6 +104,6 @@ impl Database {
     }
 
     pub(super) fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }

@@ -1,9 +1,9 @@
 //! A connection without a pooler. Its settings and its prepared statements last, so a call sends only its values.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bellwether_process::mutex::Mutex;
 use futures_util::future::try_join3;
 use tokio::io::AsyncReadExt as _;
 use tokio_postgres::types::{ToSql, Type};
@@ -18,7 +18,9 @@ pub(super) const IS_DIRECT: &str =
     "SELECT '' WHERE pg_backend_pid()::text = $1 AND inet_client_port()::text IS NOT DISTINCT FROM $2";
 
 #[derive(Default)]
-pub(super) struct Direct(Mutex<Sent>);
+pub(super) struct Direct {
+    sent: Mutex<Sent>,
+}
 
 #[derive(Default)]
 struct Sent {
@@ -47,9 +49,9 @@ impl Direct {
         values: &[(&(dyn ToSql + Sync), Type)],
         attempt_timeout: Duration,
     ) -> Result<Vec<Row>, Error> {
-        let known = self.sent().statements.get(sql).cloned();
+        let known = self.sent.lock().statements.get(sql).cloned();
         let set = async {
-            if self.sent().attempt_timeout.replace(attempt_timeout) != Some(attempt_timeout) {
+            if self.sent.lock().attempt_timeout.replace(attempt_timeout) != Some(attempt_timeout) {
                 client.batch_execute(&server_settings::for_connection(attempt_timeout)).await?;
             }
             Ok(())
@@ -57,7 +59,7 @@ impl Direct {
         let prepare = async {
             if matches!(known, Some(None)) {
                 let prepared = client.prepare_typed(sql, &vec![Type::TEXT; values.len()]).await?;
-                self.sent().statements.insert(sql.to_owned(), Some(prepared));
+                self.sent.lock().statements.insert(sql.to_owned(), Some(prepared));
             }
             Ok(())
         };
@@ -67,13 +69,9 @@ impl Direct {
                 return client.query(prepared, &values).await;
             }
             let rows = client.query_typed(sql, values).await?;
-            self.sent().statements.entry(sql.to_owned()).or_default();
+            self.sent.lock().statements.entry(sql.to_owned()).or_default();
             Ok(rows)
         };
         Ok(try_join3(set, prepare, query).await?.2)
-    }
-
-    fn sent(&self) -> MutexGuard<'_, Sent> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,12 +1,13 @@
 //! The row of the election. One connection carries the calls, and a second one listens for changes.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bellwether_election::{
     Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordNote, RecordSpec, SharedRecord,
 };
+use bellwether_process::mutex::Mutex;
 use bellwether_store::record_lock::{RecordAccess, Reports};
 use bellwether_types::ids::{Revision, WatchId};
 use futures_util::FutureExt as _;
@@ -48,7 +49,7 @@ impl ElectionRow {
     async fn announce(&self, written: &SharedRecord, timeout: Duration) {
         let (link, holder) = (&self.rows.link, &written.spec.holder);
         let news = (holder.clone(), RecordNote { lease_change: None, ..written.note.clone() });
-        let before = self.last_written.lock().unwrap_or_else(PoisonError::into_inner).replace(news.clone());
+        let before = self.last_written.lock().replace(news.clone());
         let has_little_time = holder.is_some() && link.is_pooled() && link.is_far_away(timeout);
         if !has_little_time {
             link.announce(&self.channel, &[String::new()], holder.is_none(), timeout).await;

@@ -1,7 +1,7 @@
 //! Sends requests to the primary, and waits for their responses. Concurrent calls share one connection.
 
 use std::future::pending;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_net::adaptive_timeout::AdaptiveTimeout;
@@ -36,7 +36,7 @@ pub(super) struct Link {
     reads: Arc<AdaptiveTimeout>,
     writes: Arc<Writes>,
     /// A notification may have to wait for its turn after its caller has gone.
-    announcing: Arc<std::sync::Mutex<JoinSet<Result<(), Elapsed>>>>,
+    announcing: Arc<bellwether_process::mutex::Mutex<JoinSet<Result<(), Elapsed>>>>,
 }
 
 #[derive(Default)]
@@ -143,7 +143,7 @@ impl Link {
             .boxed();
             // The first poll sends it, before a request that has waited for the write can take the connection.
             if (&mut work).now_or_never().is_none() {
-                let mut tasks = self.announcing.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut tasks = self.announcing.lock();
                 while tasks.try_join_next().is_some() {}
                 tasks.spawn(work);
             }

@@ -1,10 +1,11 @@
 //! Opens connections that listen for notifications.
 
 use std::slice;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_store::formats::claim::short_hash;
 use bellwether_types::response_time::response_limit;
 use bellwether_types::time::Instant;
@@ -55,15 +56,11 @@ impl Listener {
     pub(super) async fn listen(&self, link: &Link, channel: &str) -> Connected {
         let (test, link, channel) = (Arc::clone(&self.test), link.clone(), channel.to_owned());
         let open = async move { within(OPEN_TIMEOUT, test.open(&link, &channel)).await };
-        self.opening().take_if(|opening| opening.has_expired());
-        let result = self.opening().get_or_insert_with(|| Background::start(open)).result();
+        self.opening.lock().take_if(|opening| opening.has_expired());
+        let result = self.opening.lock().get_or_insert_with(|| Background::start(open)).result();
         let result = result.await;
-        *self.opening() = None;
+        *self.opening.lock() = None;
         result.unwrap_or_else(|| Err(PostgresError::passing("connection closed")))
-    }
-
-    fn opening(&self) -> MutexGuard<'_, Option<Background<Connected>>> {
-        self.opening.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -73,7 +70,7 @@ impl PoolerTest {
     /// only its own payload counts.
     async fn open(&self, link: &Link, channel: &str) -> Connected {
         let now = clock::now().boot;
-        let failed = match *self.failed_tests() {
+        let failed = match *self.failed_tests.lock() {
             Some((TESTS_MAX.., at)) if now.since(at) < TEST_PAUSE => return Err(PostgresError::passing(NOT_PASSED_ON)),
             earlier => earlier.map_or(0, |(count, _)| count),
         };
@@ -90,18 +87,14 @@ impl PoolerTest {
             Ok::<_, PostgresError>(())
         };
         let Ok(result) = timeout(TEST_TIMEOUT + response_time, arrives).await else {
-            *self.failed_tests() = Some((failed.saturating_add(1), clock::now().boot));
+            *self.failed_tests.lock() = Some((failed.saturating_add(1), clock::now().boot));
             within(limit, session.execute(&format!("UNLISTEN {test}"))).await?;
             return Err(PostgresError::passing(NOT_PASSED_ON));
         };
         result?;
-        *self.failed_tests() = None;
+        *self.failed_tests.lock() = None;
         within(limit, session.execute(&format!("LISTEN {channel}; UNLISTEN {test}"))).await?;
         Ok(primary)
-    }
-
-    fn failed_tests(&self) -> MutexGuard<'_, Option<(u8, Instant)>> {
-        self.failed_tests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -4,9 +4,10 @@
 //! transaction waits for the end of the one before it, unless the connection is known to be direct.
 
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
+use bellwether_process::mutex::Mutex;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::sync::Semaphore;
@@ -41,7 +42,7 @@ impl Pipeline {
         let io = Io { connection: Ok(connection), payloads: Vec::new(), listener: Waker::noop().clone() };
         let (io, mut task) = (Arc::new(Mutex::new(io)), JoinSet::new());
         let (io_of_task, idle_of_task) = (Arc::clone(&io), Arc::clone(&idle));
-        task.spawn(poll_fn(move |context| lock(&io_of_task).poll(context).map(|()| idle_of_task.close())));
+        task.spawn(poll_fn(move |context| io_of_task.lock().poll(context).map(|()| idle_of_task.close())));
         Self { client: Some(client), io, idle, _task: task }
     }
 
@@ -56,12 +57,12 @@ impl Pipeline {
 
     /// What the server has reported about itself.
     pub(super) fn parameter(&self, name: &str) -> Option<String> {
-        lock(&self.io).connection.as_ref().ok()?.parameter(name).map(str::to_owned)
+        self.io.lock().connection.as_ref().ok()?.parameter(name).map(str::to_owned)
     }
 
     /// Whether the connection has not ended, as far as is known without waiting.
     pub(super) fn is_open(&self) -> bool {
-        lock(&self.io).connection.is_ok()
+        self.io.lock().connection.is_ok()
     }
 
     /// Sends one transaction. The library queues a request when its future is first polled. That happens under the lock, so
@@ -71,7 +72,7 @@ impl Pipeline {
             turn.forget();
         }
         let responses = poll_fn(|context| {
-            let _io = lock(&self.io);
+            let _io = self.io.lock();
             requests.poll_unpin(context)
         });
         responses.await.map_err(|error| self.explain(error))
@@ -79,7 +80,7 @@ impl Pipeline {
 
     /// The library does not tell a request why its connection has ended.
     pub(super) fn explain(&self, error: Error) -> PostgresError {
-        match &lock(&self.io).connection {
+        match &self.io.lock().connection {
             Err(cause) if error.is_closed() => cause.clone(),
             Ok(_) | Err(_) => error.into(),
         }
@@ -89,7 +90,7 @@ impl Pipeline {
     /// [`NOTIFICATIONS_MAX`]. Only one caller may wait at a time.
     pub(super) async fn notified(&self) -> Result<Vec<String>, PostgresError> {
         poll_fn(|context| {
-            let mut io = lock(&self.io);
+            let mut io = self.io.lock();
             io.connection.as_ref().map_err(PostgresError::clone)?;
             io.listener.clone_from(context.waker());
             if io.payloads.is_empty() { Poll::Pending } else { Poll::Ready(Ok(std::mem::take(&mut io.payloads))) }
@@ -102,7 +103,7 @@ impl Pipeline {
 impl Drop for Pipeline {
     fn drop(&mut self) {
         self.client = None;
-        let _is_closed = lock(&self.io).poll(&mut Context::from_waker(Waker::noop()));
+        let _is_closed = self.io.lock().poll(&mut Context::from_waker(Waker::noop()));
     }
 }
 
@@ -122,8 +123,4 @@ impl Io {
         }
         Poll::Ready(())
     }
-}
-
-fn lock(io: &Mutex<Io>) -> MutexGuard<'_, Io> {
-    io.lock().unwrap_or_else(PoisonError::into_inner)
 }

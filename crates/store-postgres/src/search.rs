@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use bellwether_net::resolver::{self, Address};
 use bellwether_process::clock;
 use bellwether_process::input::HumanDuration;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::time::Instant;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -112,7 +113,7 @@ impl Search {
                         Err(failure) => {
                             // An older attempt that is overtaken is lost, unless it has taken the last connection.
                             attempts.retain(|it| it.host != host || it.began > began || failure.is_connection_limit());
-                            self.failures().insert(host, failure);
+                            self.failures.lock().insert(host, failure);
                         }
                     }
                 }
@@ -120,16 +121,16 @@ impl Search {
                 _ = asked.changed() => self.begin_attempts(&mut attempts, &mut best),
             }
         }
-        best.map(|(best, _)| best).ok_or_else(|| self.database.summary(&Vec::from_iter(self.failures().clone())))
+        best.map(|(best, _)| best).ok_or_else(|| self.database.summary(&Vec::from_iter(self.failures.lock().clone())))
     }
 
     pub(super) fn has_refusal(&self) -> bool {
-        self.failures().values().any(PostgresError::is_refused)
+        self.failures.lock().values().any(PostgresError::is_refused)
     }
 
     /// What the hosts have said so far. `silent` stands for those that have said nothing.
     pub(super) fn failure_so_far(&self, silent: &PostgresError) -> PostgresError {
-        let failure_of = |host: usize| match self.failures().get(&host) {
+        let failure_of = |host: usize| match self.failures.lock().get(&host) {
             Some(failure) => (host, failure.clone()),
             None if resolver::is_resolving(&self.database.settings.hosts[host].name) => {
                 (host, PostgresError::passing("the look-up of its name has not ended; check the name servers"))
@@ -160,10 +161,6 @@ impl Search {
                 attempts.push(Attempt { host, began: now, future });
             }
         }
-    }
-
-    fn failures(&self) -> MutexGuard<'_, BTreeMap<usize, PostgresError>> {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

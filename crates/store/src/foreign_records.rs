@@ -4,9 +4,9 @@
 //! one of the election's names is different: if it cannot be read, it counts as held.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 use bellwether_process::input::printable;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::ids::shortened;
 use tracing::warn;
 
@@ -17,7 +17,7 @@ const NAMED_MAX: usize = 100;
 pub fn skip(record: &str) {
     static NAMED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let record = shortened(record);
-    let mut named = NAMED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut named = NAMED.lock();
     if named.len() < NAMED_MAX && named.insert(record.to_string()) {
         warn!(
             "{} is skipped, because no lock, shard or session of this election has that name; find out who wrote it, and \

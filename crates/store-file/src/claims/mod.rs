@@ -14,11 +14,12 @@ mod tests;
 use std::fs::File;
 use std::os::fd::{AsFd as _, BorrowedFd};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bellwether_locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use bellwether_locks::{Answer, Call, Failure, LISTED_MAX, Limits, Operation, Subject, WatchReport};
+use bellwether_process::mutex::Mutex;
 use bellwether_process::random::random;
 use bellwether_store::claim_access::{ClaimAccess, WithPeers};
 use bellwether_store::formats::claim::Unreadable;
@@ -209,7 +210,7 @@ impl ClaimFiles {
 
     /// A process has only one sign of life: a guardian that runs already would not hold a second one.
     fn show_use(&self, parent: Folder<'_>, folder: &Folder<'_>) -> Result<(), FolderFault> {
-        let mut in_use = self.in_use.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut in_use = self.in_use.lock();
         // Locks also work without this one.
         in_use.insert(parent.into_file()).try_lock_shared().ok();
         if self.user == ClaimsUser::Command && self.sign_of_life.get().is_none() {

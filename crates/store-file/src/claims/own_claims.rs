@@ -1,10 +1,10 @@
 //! Finds the claims of this process, without reading those of all others again and again.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bellwether_locks::{SessionId, Slot, Space};
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use nix::fcntl::AtFlags;
 use nix::sys::stat::{FileStat, fstat, fstatat};
 
@@ -15,7 +15,9 @@ use super::{Reader, entries};
 const TIME_SLACK_SECONDS: i64 = 2;
 
 #[derive(Default)]
-pub(super) struct OwnClaims(Mutex<Known>);
+pub(super) struct OwnClaims {
+    known: Mutex<Known>,
+}
 
 #[derive(Default)]
 struct Known {
@@ -27,7 +29,7 @@ struct Known {
 
 impl OwnClaims {
     pub(super) fn add(&self, slots: impl IntoIterator<Item = Slot>) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         known.slots.extend(slots.into_iter().filter(|slot| slot.name.space() != Space::Waiters));
         known.looked_at.get_or_insert_with(second);
     }
@@ -35,24 +37,20 @@ impl OwnClaims {
     pub(super) fn list(&self, reader: &Reader<'_>, id: SessionId) -> Result<BTreeSet<Slot>, Fault> {
         let began = second();
         let (slots, looked_at) = {
-            let mut known = self.known();
+            let mut known = self.known.lock();
             (std::mem::take(&mut known.slots), known.looked_at)
         };
         // The clock may have been set back.
         let since = looked_at.map(|last| last.min(began) - TIME_SLACK_SECONDS);
         let found = find(reader, id, &slots, since).inspect_err(|_| self.add(slots))?;
         self.add(found.iter().cloned());
-        self.known().looked_at = Some(began);
+        self.known.lock().looked_at = Some(began);
         Ok(found)
     }
 
     #[cfg(test)]
     pub(super) fn count(&self) -> usize {
-        self.known().slots.len()
-    }
-
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock().slots.len()
     }
 }
 

@@ -1,10 +1,10 @@
 //! The watch for released claims and new members, and for the end of a command's process.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bellwether_locks::{LockName, WAITERS_MAX, WatchReport};
+use bellwether_process::mutex::Mutex;
 use bellwether_store::Releases;
 use bellwether_store::formats::claim::name_hash;
 use futures_util::{StreamExt as _, stream};
@@ -37,7 +37,7 @@ pub(super) struct Wanted {
 
 impl Wanted {
     pub(super) fn add(&self, name: &LockName) {
-        let (hash, mut names) = (name_hash(name), self.names());
+        let (hash, mut names) = (name_hash(name), self.names.lock());
         if names.len() == WANTED_MAX && !names.contains_key(&hash) {
             names.clear();
             self.forgotten.notify_one();
@@ -47,16 +47,12 @@ impl Wanted {
 
     fn report(&self, event: &InotifyEvent) -> Option<WatchReport> {
         let (hash, index) = entries::claim_in(event.name.as_ref()?.to_str()?)?;
-        let slot = self.names().get(hash)?.slot(index);
+        let slot = self.names.lock().get(hash)?.slot(index);
         if event.mask.contains(AddWatchFlags::IN_MOVED_TO) {
             WatchReport::of_claim(&slot)
         } else {
             Some(WatchReport::Released(slot, None))
         }
-    }
-
-    fn names(&self) -> MutexGuard<'_, HashMap<String, LockName>> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

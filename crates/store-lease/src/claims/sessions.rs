@@ -2,9 +2,9 @@
 //! conflict counts only if a read shows that the session's own version has changed.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bellwether_locks::{Answer, Failure, SessionId, SessionRecord};
+use bellwether_process::mutex::Mutex;
 use bellwether_types::records::Version;
 use kube::ResourceExt as _;
 use kube::api::DynamicObject;
@@ -70,16 +70,12 @@ impl SessionLeases {
 
     /// `None`: the session has another version, or has ended. The kept object is used only once.
     async fn object_at(&self, leases: &Leases, name: &str, wanted: &Version) -> Result<Option<DynamicObject>, Failure> {
-        let kept = self.own().take_if(|own| is_at(own, wanted));
+        let kept = self.own.lock().take_if(|own| is_at(own, wanted));
         if kept.is_some() { Ok(kept) } else { Ok(leases.get(name).await?.filter(|found| is_at(found, wanted))) }
     }
 
     fn keep(&self, written: DynamicObject) -> Answer {
-        Answer::Written(version(self.own().insert(written)))
-    }
-
-    fn own(&self) -> MutexGuard<'_, Option<DynamicObject>> {
-        self.own.lock().unwrap_or_else(PoisonError::into_inner)
+        Answer::Written(version(self.own.lock().insert(written)))
     }
 }
 
