@@ -40,7 +40,7 @@ pub fn try_folder(path: &Path) -> Result<(), StateDirError> {
     let written = if path.exists() { path } else { path.parent().unwrap_or(path) };
     // Only a folder has the entry `.`.
     let tried = access(&written.join("."), AccessFlags::W_OK | AccessFlags::X_OK);
-    tried.map_err(|errno| StateDirError::of_folder(path, &errno.into()))
+    tried.map_err(|errno| StateDirError::of_folder(path, errno.into()))
 }
 
 /// A folder that is open.
@@ -57,7 +57,7 @@ impl OpenFolder {
     /// # Errors
     /// When it is not a folder, or cannot be made or opened.
     pub fn open(path: &Path) -> Result<Self, StateDirError> {
-        let fault = |error: io::Error| StateDirError::of_folder(path, &error);
+        let fault = |error| StateDirError::of_folder(path, error);
         match DirBuilder::new().mode(0o700).create(path) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
@@ -83,7 +83,8 @@ impl OpenFolder {
     pub fn lock_file(&self) -> Result<LockFile, StateDirError> {
         let flags = OFlag::O_CREAT | OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
         let file = openat(&self.folder, LOCK_FILE, flags, mode());
-        let file = file.map_err(|errno| StateDirError::of_lock_file(&self.path, &errno.into()))?;
+        let file =
+            file.map_err(|errno| StateDirError::NotWritable { folder: self.path.clone(), error: errno.into() })?;
         Ok(LockFile { file: File::from(file) })
     }
 

@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bellwether_election::{Participation, Recovery, SavedState};
+use bellwether_election::{Recovery, SavedState};
 use bellwether_process::clock;
 use bellwether_process::input::HumanDuration;
 use bellwether_types::ids::Term;
@@ -108,7 +108,7 @@ pub enum StateDirError {
 }
 
 impl StateDirError {
-    fn of_folder(path: &Path, error: &io::Error) -> Self {
+    fn of_folder(path: &Path, error: io::Error) -> Self {
         let kind = error.kind();
         // The path itself, or one of its parents.
         if kind == io::ErrorKind::NotADirectory {
@@ -116,57 +116,7 @@ impl StateDirError {
         } else if kind == io::ErrorKind::NotFound {
             Self::NoParent(path.to_owned())
         } else {
-            Self::NotWritable { folder: path.to_owned(), error: copy_error(error) }
-        }
-    }
-
-    fn of_lock_file(path: &Path, error: &io::Error) -> Self {
-        Self::NotWritable { folder: path.to_owned(), error: copy_error(error) }
-    }
-}
-
-/// A copy of the error, because `io::Error` cannot be cloned.
-fn copy_error(error: &io::Error) -> io::Error {
-    error.raw_os_error().map_or_else(|| error.kind().into(), io::Error::from_raw_os_error)
-}
-
-/// The settings of this sidecar that decide whether it can use the saved state.
-#[derive(Clone, Debug)]
-pub struct SidecarSettings {
-    /// `<namespace>/<election>`
-    pub election: String,
-    /// `--lock`, unless the lock is in etcd or is a Lease.
-    pub store: Option<String>,
-    /// The key in etcd, the name of the Lease, or the place of the record.
-    pub lock_key: String,
-    /// `--identity`
-    pub identity: String,
-    /// `--epoch`
-    pub epoch: u64,
-    /// `--lease-ttl`
-    pub lease_ttl: Duration,
-    /// `--answer-validity`
-    pub answer_validity: Duration,
-    /// Whether it is a candidate or an observer.
-    pub part: Participation,
-    /// Whether it has `--failover-time`.
-    pub wants_deputy: bool,
-}
-
-impl SidecarSettings {
-    /// Takes them from this configuration.
-    #[must_use]
-    pub fn of(config: &ElectionConfig) -> Self {
-        Self {
-            election: config.name().to_string(),
-            store: config.lock().record().map(|(lock, _)| lock.to_owned()),
-            lock_key: config.lock().name().to_owned(),
-            identity: config.identity.as_str().to_owned(),
-            epoch: config.epoch.0,
-            lease_ttl: config.timings.lease_ttl(),
-            answer_validity: config.timings.answer_validity(),
-            part: config.part,
-            wants_deputy: config.timings.promise().is_some(),
+            Self::NotWritable { folder: path.to_owned(), error }
         }
     }
 }
@@ -189,26 +139,26 @@ impl StateDir {
     ///
     /// # Errors
     /// When the folder cannot be used: see [`StateDirError`].
-    pub async fn open(path: &Path, settings: SidecarSettings, stop_time: Duration) -> Result<Self, StateDirError> {
+    pub async fn open(path: &Path, me: &ElectionConfig, stop_time: Duration) -> Result<Self, StateDirError> {
         let folder = OpenFolder::open(path)?;
         let lock = take_lock(&folder, stop_time.saturating_add(LOCK_TIMEOUT)).await?;
         let no_locks = |error| StateDirError::NoLocks { folder: path.to_owned(), error };
         let origin = StateOrigin {
             boot: fs::read_to_string(BOOT_ID).map_err(StateDirError::NoBootId)?.trim().to_owned(),
             lock: lock.id().map_err(no_locks)?,
-            election: settings.election,
-            store: settings.store,
-            lock_key: settings.lock_key,
-            identity: settings.identity,
-            epoch: settings.epoch,
+            election: me.name().to_string(),
+            store: me.lock().record().map(|(lock, _)| lock.to_owned()),
+            lock_key: me.lock().name().to_owned(),
+            identity: me.identity.as_str().to_owned(),
+            epoch: me.epoch.0,
         };
         let process = CurrentProcess {
             origin,
             began: clock::now().boot,
-            lease_ttl: settings.lease_ttl,
-            answer_validity: settings.answer_validity,
-            part: settings.part,
-            wants_deputy: settings.wants_deputy,
+            lease_ttl: me.timings.lease_ttl(),
+            answer_validity: me.timings.answer_validity(),
+            part: me.part,
+            wants_deputy: me.timings.promise().is_some(),
         };
         let folder = Arc::new(folder);
         let writer = StateWriter::start(Arc::clone(&folder));
@@ -221,7 +171,7 @@ impl StateDir {
     /// See [`open`](Self::open).
     pub async fn of(config: &Config) -> Result<Option<Self>, StateDirError> {
         let Some(path) = &config.state_dir else { return Ok(None) };
-        Self::open(path, SidecarSettings::of(&config.election), config.election.timings.stop_time()).await.map(Some)
+        Self::open(path, &config.election, config.election.timings.stop_time()).await.map(Some)
     }
 
     /// Decides what this process does with the saved state. Call this once, before anything is sent to the lock's

@@ -4,9 +4,12 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::process::Command;
 
-use bellwether_election::Held;
-use bellwether_types::ids::{ClusterId, Epoch, LeaseId, Revision, Term};
+use bellwether_election::{Held, Participation};
+use bellwether_store::ElectionName;
+use bellwether_store_etcd::{ConfiguredEtcd, EtcdConfig};
+use bellwether_types::ids::{ClusterId, Epoch, Identity, LeaseId, Revision, Term};
 use bellwether_types::time::Instant;
+use bellwether_types::timings::{Timings, TimingsRequest};
 use tempfile::TempDir;
 
 use super::decision::{Difference, IgnoreReason, ReleaseReason};
@@ -15,18 +18,24 @@ use super::*;
 const TTL: Duration = Duration::from_secs(15);
 const VALIDITY: Duration = Duration::from_secs(1);
 
-fn settings() -> SidecarSettings {
-    SidecarSettings {
-        election: "default/web".into(),
-        store: None,
-        lock_key: "/bellwether/default/web".into(),
-        identity: "web-0".into(),
-        epoch: 2,
-        lease_ttl: TTL,
-        answer_validity: VALIDITY,
+fn election() -> ElectionConfig {
+    let name = ElectionName { namespace: "default".into(), name: "web".into() };
+    let key = "/bellwether/default/web".parse().expect("the key is valid");
+    let etcd = EtcdConfig { endpoints: Vec::new(), tls: None, auth: None };
+    ElectionConfig {
+        store: Arc::new(ConfiguredEtcd::new(name, key, etcd)),
+        identity: Identity::new("web-0"),
+        epoch: Epoch(2),
+        pod_revision: None,
         part: Participation::Candidate,
-        wants_deputy: false,
+        timings: timings(TTL),
     }
+}
+
+fn timings(lease_ttl: Duration) -> Timings {
+    let request =
+        TimingsRequest { lease_ttl: Some(lease_ttl), answer_validity: Some(VALIDITY), ..TimingsRequest::default() };
+    Timings::new(request).expect("the timings are valid")
 }
 
 fn saved_state(sent: Instant) -> SavedState {
@@ -46,14 +55,14 @@ fn folder() -> TempDir {
     tempfile::tempdir().expect("a folder for a test")
 }
 
-async fn open(folder: &Path, settings: SidecarSettings) -> StateDir {
-    StateDir::open(folder, settings, Duration::ZERO).await.expect("the folder is free")
+async fn open(folder: &Path) -> StateDir {
+    StateDir::open(folder, &election(), Duration::ZERO).await.expect("the folder is free")
 }
 
 /// A folder whose last process began `began_ago` ago, and sent its last renewal `sent_ago` ago.
 async fn left_behind(began_ago: Duration, sent_ago: Duration) -> TempDir {
     let there = folder();
-    let mut dir = open(there.path(), settings()).await;
+    let mut dir = open(there.path()).await;
     let now = clock::now().boot;
     dir.process.began = now.before(began_ago);
     dir.save(saved_state(now.before(sent_ago)));
@@ -75,15 +84,15 @@ fn is_resumed(recovery: &Recovery) -> bool {
 }
 
 /// What a process inherits from the folder after this change of its settings.
-async fn inherited_by(there: &TempDir, change: impl FnOnce(&mut SidecarSettings)) -> Recovery {
-    let mut settings = settings();
-    change(&mut settings);
-    open(there.path(), settings).await.inherit()
+async fn inherited_by(there: &TempDir, change: impl FnOnce(&mut ElectionConfig)) -> Recovery {
+    let mut me = election();
+    change(&mut me);
+    StateDir::open(there.path(), &me, Duration::ZERO).await.expect("the folder is free").inherit()
 }
 
 /// The verdict on the saved state, with its reason, after this change of the process.
 async fn verdict(there: &TempDir, change: impl FnOnce(&mut CurrentProcess)) -> ResumeDecision {
-    let mut dir = open(there.path(), settings()).await;
+    let mut dir = open(there.path()).await;
     change(&mut dir.process);
     let bytes = dir.folder.read(STATE_FILE).expect("the file can be read").expect("the file exists");
     dir.process.judge(&SavedTerm::parse(&bytes).expect("the saved term is valid"))
@@ -100,7 +109,7 @@ async fn the_state_of_a_move_names_both_leases_and_is_not_resumed() {
     let there = folder();
     let held = Held::EtcdLease { cluster: ClusterId(1), lease: LeaseId(2), other_lease: Some(LeaseId(i64::MAX)) };
     let state = SavedState { held, ..saved_state(clock::now().boot) };
-    let dir = open(there.path(), settings()).await;
+    let dir = open(there.path()).await;
     dir.save(state.clone());
     dir.finish().await;
     assert_eq!(verdict(&there, |_| {}).await, ResumeDecision::Release(ReleaseReason::Move));
@@ -110,7 +119,7 @@ async fn the_state_of_a_move_names_both_leases_and_is_not_resumed() {
 #[tokio::test]
 async fn a_state_for_a_release_is_not_resumed() {
     let there = folder();
-    let mut dir = open(there.path(), settings()).await;
+    let mut dir = open(there.path()).await;
     dir.process.began = clock::now().boot.before(TTL * 2);
     dir.save(SavedState { is_for_release: true, ..saved_state(clock::now().boot) });
     dir.finish().await;
@@ -131,7 +140,7 @@ async fn an_empty_folder_has_no_saved_state() {
 #[tokio::test]
 async fn a_removed_state_is_not_resumed() {
     let there = long_lived().await;
-    let dir = open(there.path(), settings()).await;
+    let dir = open(there.path()).await;
     dir.forget();
     dir.finish().await;
     assert_eq!(inherited_by(&there, |_| {}).await, Recovery::Nothing);
@@ -182,7 +191,7 @@ async fn a_lease_shorter_than_is_asked_for_now_is_released_and_a_longer_one_is_r
 #[tokio::test]
 async fn a_long_lease_in_etcd_is_released_after_the_flag_was_lowered() {
     let (there, recorded) = (folder(), Duration::from_mins(5));
-    let dir = open(there.path(), settings()).await;
+    let dir = open(there.path()).await;
     dir.save(SavedState { ttl: recorded, ..saved_state(clock::now().boot) });
     dir.finish().await;
     let found = verdict(&there, |_| {}).await;
@@ -199,7 +208,7 @@ async fn a_state_from_the_future_is_damaged() {
 #[tokio::test]
 async fn the_lock_of_a_short_lived_process_is_released_after_its_answers_expire() {
     let there = left_behind(TTL, Duration::from_millis(100)).await;
-    let mut dir = open(there.path(), settings()).await;
+    let mut dir = open(there.path()).await;
     let recovery = dir.inherit();
     let Recovery::Release { not_before, .. } = recovery else { panic!("{recovery:?}") };
     assert_eq!(not_before, dir.process.began.after(VALIDITY));
@@ -218,9 +227,9 @@ async fn a_process_that_dies_before_its_first_renewal_counts_as_short_lived() {
 #[tokio::test]
 async fn an_observer_releases_the_lock_with_any_ttl() {
     let there = long_lived().await;
-    let recovery = inherited_by(&there, |settings| {
-        settings.part = Participation::Observer;
-        settings.lease_ttl = TTL * 2;
+    let recovery = inherited_by(&there, |me| {
+        me.part = Participation::Observer;
+        me.timings = timings(TTL * 2);
     });
     let recovery = recovery.await;
     assert!(matches!(recovery, Recovery::Release { .. }), "{recovery:?}");
@@ -230,18 +239,18 @@ async fn an_observer_releases_the_lock_with_any_ttl() {
 async fn a_release_waits_for_the_longest_answer_validity() {
     let long = Duration::from_secs(10);
     let there = folder();
-    let mut dir = open(there.path(), settings()).await;
+    let mut dir = open(there.path()).await;
     dir.process.began = clock::now().boot.before(Duration::from_mins(1));
     dir.save(SavedState { validity: long, ..saved_state(clock::now().boot) });
     dir.finish().await;
     // The answers of the next process are valid for only a second. It dies after its first renewal.
-    let mut dir = open(there.path(), settings()).await;
+    let mut dir = open(there.path()).await;
     let recovery = dir.inherit();
     assert!(matches!(&recovery, Recovery::Resume(state) if state.validity == long), "{recovery:?}");
     dir.save(saved_state(clock::now().boot));
     dir.finish().await;
     for _life in 0..2 {
-        let mut dir = open(there.path(), settings()).await;
+        let mut dir = open(there.path()).await;
         let recovery = dir.inherit();
         let Recovery::Release { not_before, .. } = recovery else { panic!("{recovery:?}") };
         assert_eq!(not_before, dir.process.began.after(long));
@@ -306,7 +315,7 @@ async fn writing_follows_no_link_and_leaves_a_file_for_this_user_alone() {
     for name in [folder::STATE_FILE, "state.json.new"] {
         symlink(&elsewhere, there.path().join(name)).expect("a link can be created");
     }
-    let dir = open(there.path(), settings()).await;
+    let dir = open(there.path()).await;
     dir.save(saved_state(clock::now().boot));
     dir.finish().await;
     assert_eq!(fs::read_to_string(&elsewhere).expect("the file exists"), "untouched");
@@ -319,7 +328,7 @@ async fn writing_follows_no_link_and_leaves_a_file_for_this_user_alone() {
 async fn a_lock_file_that_is_a_link_is_refused() {
     let there = folder();
     symlink("elsewhere", there.path().join(folder::LOCK_FILE)).expect("a link can be created");
-    let refused = StateDir::open(there.path(), settings(), Duration::ZERO).await;
+    let refused = StateDir::open(there.path(), &election(), Duration::ZERO).await;
     assert!(matches!(refused, Err(StateDirError::NotWritable { .. })), "{refused:?}");
     assert!(!there.path().join("elsewhere").exists());
 }
@@ -327,7 +336,7 @@ async fn a_lock_file_that_is_a_link_is_refused() {
 #[tokio::test]
 async fn the_newest_state_is_saved() {
     let there = folder();
-    let dir = open(there.path(), settings()).await;
+    let dir = open(there.path()).await;
     let first = clock::now().boot.before(Duration::from_secs(5));
     for nanos in 0..1000 {
         dir.save(saved_state(first.after(Duration::from_nanos(nanos))));
@@ -345,7 +354,7 @@ async fn a_write_that_fails_leaves_the_file_as_it_was_and_the_next_one_that_work
     let in_the_way = there.path().join("state.json.new");
     fs::create_dir(&in_the_way).expect("a folder can be created");
     let before = fs::read(state_file(&there)).expect("the file exists");
-    let mut dir = open(there.path(), settings()).await;
+    let mut dir = open(there.path()).await;
     assert!(is_resumed(&dir.inherit()), "a term can be resumed although its state cannot be saved");
     dir.save(saved_state(clock::now().boot));
     tokio::time::sleep(Duration::from_millis(20)).await;
@@ -359,21 +368,22 @@ async fn a_write_that_fails_leaves_the_file_as_it_was_and_the_next_one_that_work
 #[tokio::test]
 async fn a_folder_that_is_held_is_refused_after_a_second_and_the_stop_time() {
     let there = folder();
-    let held = open(there.path(), settings()).await;
+    let held = open(there.path()).await;
     let stop_time = Duration::from_millis(300);
     let begin = clock::now().boot;
-    let refused = StateDir::open(there.path(), settings(), stop_time).await;
+    let refused = StateDir::open(there.path(), &election(), stop_time).await;
     assert!(matches!(refused, Err(StateDirError::Held(_))), "{refused:?}");
     assert!(clock::now().boot.since(begin) >= LOCK_TIMEOUT + stop_time);
     drop(held);
-    open(there.path(), settings()).await;
+    open(there.path()).await;
 }
 
 #[tokio::test]
 async fn a_folder_that_becomes_free_in_time_is_taken() {
     let there = folder();
-    let held = open(there.path(), settings()).await;
-    let (next, ()) = tokio::join!(StateDir::open(there.path(), settings(), Duration::from_secs(30)), async {
+    let held = open(there.path()).await;
+    let me = election();
+    let (next, ()) = tokio::join!(StateDir::open(there.path(), &me, Duration::from_secs(30)), async {
         tokio::time::sleep(Duration::from_millis(50)).await;
         drop(held);
     });
@@ -384,15 +394,15 @@ async fn a_folder_that_becomes_free_in_time_is_taken() {
 #[tokio::test]
 async fn the_folder_is_held_until_the_last_copy_of_its_descriptor_is_closed_and_commands_get_none() {
     let there = folder();
-    let dir = open(there.path(), settings()).await;
+    let dir = open(there.path()).await;
     let guardian = dir.try_clone_lock().expect("the descriptor can be copied");
     let mut command = Command::new("sleep").arg("60").spawn().expect("sleep can be started");
     let number = guardian.as_raw_fd();
     drop(dir);
-    let refused = StateDir::open(there.path(), settings(), Duration::ZERO).await;
+    let refused = StateDir::open(there.path(), &election(), Duration::ZERO).await;
     assert!(matches!(refused, Err(StateDirError::Held(_))), "{refused:?}");
     drop(guardian);
-    let free = StateDir::open(there.path(), settings(), Duration::ZERO).await;
+    let free = StateDir::open(there.path(), &election(), Duration::ZERO).await;
     command.kill().expect("the command is running");
     command.wait().expect("this process started the command");
     free.unwrap_or_else(|error| panic!("a command has inherited descriptor {number}: {error}"));
@@ -401,7 +411,7 @@ async fn the_folder_is_held_until_the_last_copy_of_its_descriptor_is_closed_and_
 #[tokio::test]
 async fn a_replaced_lock_file_makes_the_old_state_foreign() {
     let there = long_lived().await;
-    let old = open(there.path(), settings()).await;
+    let old = open(there.path()).await;
     fs::remove_file(there.path().join(folder::LOCK_FILE)).expect("the file exists");
     let recovery = inherited_by(&there, |_| {}).await;
     assert_eq!(recovery, Recovery::Nothing);
@@ -412,9 +422,9 @@ async fn a_replaced_lock_file_makes_the_old_state_foreign() {
 async fn a_missing_folder_is_made_for_this_user_alone_and_its_parents_are_not() {
     let there = folder();
     let path = there.path().join("state");
-    open(&path, settings()).await;
+    open(&path).await;
     assert_eq!(fs::metadata(&path).expect("the folder was created").permissions().mode() & 0o777, 0o700);
-    let refused = StateDir::open(&there.path().join("not/there"), settings(), Duration::ZERO).await;
+    let refused = StateDir::open(&there.path().join("not/there"), &election(), Duration::ZERO).await;
     assert!(matches!(refused, Err(StateDirError::NoParent(_))), "{refused:?}");
 }
 
@@ -424,7 +434,7 @@ async fn a_path_that_is_not_a_folder_is_refused() {
     let file = there.path().join("file");
     fs::write(&file, "").expect("the file can be written");
     for path in [file.clone(), file.join("below")] {
-        let refused = StateDir::open(&path, settings(), Duration::ZERO).await;
+        let refused = StateDir::open(&path, &election(), Duration::ZERO).await;
         assert!(matches!(refused, Err(StateDirError::NotAFolder(_))), "{refused:?}");
     }
 }

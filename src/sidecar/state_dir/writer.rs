@@ -108,12 +108,10 @@ impl StateWriter {
 
     /// Completes only if the task panics, which is a bug. Cancel-safe.
     pub async fn died(&mut self) -> JoinError {
-        loop {
-            match self.task.join_next().await {
-                Some(Err(error)) => return error,
-                // The task ends without a panic only when the mailbox is closed, which `finish` does.
-                Some(Ok(())) | None => std::future::pending().await,
-            }
+        match self.task.join_next().await {
+            Some(Err(error)) => error,
+            // The task ends without a panic only when the mailbox is closed, which `finish` does.
+            Some(Ok(())) | None => std::future::pending().await,
         }
     }
 
