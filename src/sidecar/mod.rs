@@ -28,12 +28,12 @@ use futures_util::FutureExt as _;
 use futures_util::future::OptionFuture;
 use signal_hook::consts::{SIGINT, SIGTSTP};
 use tokio::sync::{mpsc, watch};
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 pub use self::config::{Config, Preference};
 pub use self::error::SidecarError;
-use self::leader_port::Observer;
+use self::leader_port::observe;
 use self::locks::SidecarLocks;
 use self::random::random;
 use self::rollout_gate::FirstProbe;
@@ -141,8 +141,8 @@ impl Process {
             let Some((port, port_config)) = leader_port.zip(config.leader_port.as_ref()) else {
                 return Ok::<_, SidecarError>(());
             };
-            let observer = Observer::new(&config.election, port_config, random()?);
-            Ok(Box::pin(port.finish(async |views| observer.follow(views).await)).await?)
+            let seed = random()?;
+            Ok(Box::pin(port.finish(async |views| observe(&config.election, port_config, seed, views).await)).await?)
         };
         let ((), closed, released) = tokio::select! {
             all = async { tokio::join!(leave, close_port, drain) } => all,
@@ -197,7 +197,7 @@ impl Process {
             Some(ended) = self.listeners.join_next() => Err(ended?.into()),
             Some(failed) = OptionFuture::from(self.leader_port.as_mut().map(LeaderPort::failed)) => Err(failed.into()),
             died = self.locks.died() => Err(died.into()),
-            died = state_dir_task_died(&mut self.state_dir) => Err(died.into()),
+            Some(died) = OptionFuture::from(self.state_dir.as_mut().map(StateDir::died)) => Err(died.into()),
         }
     }
 
@@ -378,14 +378,6 @@ async fn keep_livez_up(shared: &Shared) -> Infallible {
     loop {
         tokio::time::sleep(TURN_INTERVAL_MAX).await;
         shared.record_turn();
-    }
-}
-
-/// Completes only when the task that saves the state has panicked.
-async fn state_dir_task_died(state_dir: &mut Option<StateDir>) -> JoinError {
-    match state_dir {
-        Some(state_dir) => state_dir.died().await,
-        None => std::future::pending().await,
     }
 }
 

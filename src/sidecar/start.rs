@@ -8,16 +8,16 @@ use bellwether_kubernetes_pod::{CandidateInfo, PodFollower, PodLabel, PodLabelCo
 use bellwether_process::clock;
 use bellwether_process::input::{HumanDuration, LOCK_OWNER_VARIABLE};
 use bellwether_process::signals::{Signals, restore_default_sigchld};
-use bellwether_proxy::LeaderPortConfig;
+use bellwether_proxy::{LeaderPort, LeaderPortConfig};
 use bellwether_supervisor::{OrphanReaper, Work, WorkError};
 use bellwether_types::ids::{Address, Nonce};
-use futures_util::future::OptionFuture;
+use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use super::heartbeat_port::open_heartbeat_port;
-use super::leader_port::{BoundPort, PortSidecar};
+use super::leader_port::PortSidecar;
 use super::locks::SidecarLocks;
 use super::random::random;
 use super::rollout_gate::{FirstProbe, RolloutGate};
@@ -25,7 +25,7 @@ use super::state_dir::StateDir;
 use super::{Config, Preference, Process, SidecarError};
 use crate::api::{
     BoundServer, HttpError, LocalApi, Shared, SidecarInfo, StoreClients, Telemetry, follow_jobs,
-    install_sigcont_handler, raise_open_file_limit,
+    install_sigcont_handler, listen_on, raise_open_file_limit,
 };
 use crate::driver::{Election, ElectionConfig};
 use crate::health::{AppHealthConfig, AppProbes, CommandProbes};
@@ -34,7 +34,7 @@ use crate::jobs::Jobs;
 use crate::stores::child_environment;
 use crate::survey::{Obstacles, StoreReader, Suspicion, warn_of_long_waits, warn_of_missing_holder};
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
-use crate::telemetry::report::{LeadEvents, Reporter};
+use crate::telemetry::report::{LeadEvents, Reporter, announce_label};
 
 /// Resignations that wait for the loop, which handles each in microseconds. Further ones are refused.
 const COMMANDS_MAX: usize = 4;
@@ -44,7 +44,7 @@ pub(super) async fn start(config: &mut Config) -> Result<Process, SidecarError> 
     let mut state_dir = StateDir::of(config).await?;
     let (local_api, port_files) = bind_local_api(config).await?;
     let telemetry = Telemetry::bind(config.telemetry).await?;
-    let bound_port = OptionFuture::from(config.leader_port.as_ref().map(BoundPort::bind)).await.transpose()?;
+    let port_listener = bind_leader_port(config).await?;
     let (peer, heartbeat_port) = open_heartbeat_port(config).await?.unzip();
     let (config, me) = (&*config, &config.election);
     let silent_leader = SilentLeader::new(me.timings.lease_ttl());
@@ -71,13 +71,14 @@ pub(super) async fn start(config: &mut Config) -> Result<Process, SidecarError> 
     let pod_label = PodLabel::start(&config.pod_label, candidate_info(config, &shared), follower.as_mut());
     let app_probes = start_probes(config, &recovery, follower.as_mut());
     log_start(config, &local_api, &telemetry);
-    Reporter::announce_label(&config.pod_label);
     let mut listeners = serve(local_api, telemetry, &shared);
     listeners.extend(follower.map(PodFollower::run));
     let first_probe = start_gate(config, &shared, state_dir.as_ref(), &pod_label, &mut listeners);
-    let leader_port = bound_port.map(|port| {
+    let leader_port = port_listener.zip(config.leader_port.clone()).map(|(listener, port)| {
         let sidecar = PortSidecar { shared: Arc::clone(&shared), silent_leader: silent_leader.clone() };
-        port.serve(me.name(), sidecar, &metrics, Arc::clone(&election.views().borrow()), port_files)
+        let metrics = metrics.add_leader_port().expect("each metric has a name of its own");
+        let view = Arc::clone(&election.views().borrow());
+        LeaderPort::serve(listener, port, me.name().to_string(), Box::new(sidecar), metrics, view, port_files)
     });
     let silent_leader = leader_port.is_some().then_some(silent_leader);
     Ok(Process {
@@ -197,7 +198,13 @@ async fn bind_local_api(config: &Config) -> Result<(BoundServer, u64), SidecarEr
     Ok((local_api.with_more_files(allowed.saturating_sub(for_port)), allowed.min(for_port)))
 }
 
-/// Writes the first line of the log: the version, the election, the addresses of the listeners and of the store.
+async fn bind_leader_port(config: &Config) -> Result<Option<TcpListener>, HttpError> {
+    let Some(port) = &config.leader_port else { return Ok(None) };
+    listen_on(port.listen, "--leader-port").await.map(Some)
+}
+
+/// Writes the first lines of the log: the version, the election, the addresses of the listeners and of the store, and
+/// whether the pod is labelled.
 fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) {
     let begins = match config.election.part {
         Participation::Candidate => "campaigning",
@@ -228,6 +235,7 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
         let lease_ttl = HumanDuration(config.election.timings.lease_ttl());
         info!("running without a deputy, because {why}; replacing a lost leader can take the lease TTL of {lease_ttl}");
     }
+    announce_label(&config.pod_label);
 }
 
 fn candidate_info(config: &Config, shared: &Shared) -> CandidateInfo {

@@ -9,6 +9,7 @@ use bellwether_types::named::Named as _;
 use tracing::{debug, error, info, warn};
 
 /// Writes these log lines.
+#[derive(Default)]
 pub(super) struct LabelReporter {
     /// For messages that say how to grant a right. `None` when the pod is not labelled.
     config: Option<Box<LabelConfig>>,
@@ -39,14 +40,7 @@ impl LabelReporter {
             PodLabelConfig::Off(_) => None,
             PodLabelConfig::On(config) => Some(config.clone()),
         };
-        Self {
-            config,
-            logged: HashSet::new(),
-            unusable: None,
-            synced: None,
-            waits_for_other_lock: false,
-            is_ending: false,
-        }
+        Self { config, ..Self::default() }
     }
 
     pub(super) fn report(&mut self, report: &KubernetesReport) {
@@ -206,7 +200,7 @@ impl LabelReporter {
 }
 
 /// Logs at the start whether the pod is labelled, and if not, why.
-pub(super) fn announce(config: &PodLabelConfig) {
+pub fn announce_label(config: &PodLabelConfig) {
     match config {
         PodLabelConfig::On(config) => {
             let LabelConfig { pod, labels, .. } = &**config;

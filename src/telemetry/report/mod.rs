@@ -12,11 +12,12 @@ mod terms;
 mod transition;
 
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::io::{self, Write};
 use std::time::Duration;
 
+use bellwether_election::Notice;
 use bellwether_election::etcd::{CallErrorKind, Operation};
-use bellwether_election::{ClaimResult, Notice, RenewalFailure};
 use bellwether_kubernetes_pod::{KubernetesReport, PodLabelConfig};
 use bellwether_process::input::printable;
 use bellwether_store::lock_key::LockKeyName;
@@ -29,6 +30,7 @@ use tracing::{debug, error, info, warn};
 use super::outlet::STDOUT;
 use crate::driver::ElectionConfig;
 use label::LabelReporter;
+pub use label::announce_label;
 use lasting_fault::LastingFault;
 pub use lead_events::LeadEvents;
 pub use locks::LockReporter;
@@ -82,6 +84,20 @@ struct FailureSeries {
     logged_at: Instant,
 }
 
+/// Returns whether to log this failure: it begins a series, or the last line about its series is old enough.
+fn note_failure<Key: Eq + Hash>(
+    failing: &mut HashMap<Key, FailureSeries>,
+    key: Key,
+    over_after: Duration,
+    say_again: Duration,
+    now: Instant,
+) -> bool {
+    let known = failing.get(&key).filter(|series| now.since(series.last) < over_after);
+    let logged_at = known.map(|series| series.logged_at).filter(|logged_at| now.since(*logged_at) < say_again);
+    failing.insert(key, FailureSeries { last: now, logged_at: logged_at.unwrap_or(now) });
+    logged_at.is_none()
+}
+
 /// Writes each line to the log.
 struct LogWriter;
 
@@ -130,11 +146,6 @@ impl Reporter {
         }
     }
 
-    /// Logs at the start whether the pod is labelled.
-    pub fn announce_label(label: &PodLabelConfig) {
-        label::announce(label);
-    }
-
     /// Logs what happened to the pod's label and at the API server, if a person should know it.
     pub fn report_api_server(&mut self, report: &KubernetesReport) {
         self.label.report(report);
@@ -151,8 +162,9 @@ impl Reporter {
             }
             Notice::LeaderChanged { leader, term } => self.leader_changed(leader.as_ref(), *term),
             Notice::Renewed(took) => self.renewed(*took),
-            Notice::RenewalFailed(failure) => renewal_failed(*failure),
-            Notice::ClaimFinished(result) => claim_answered(*result),
+            // A renewal is tried again well before `until`. If it keeps failing, other log lines report what follows.
+            Notice::RenewalFailed(failure) => debug!(result = failure.as_str(), "a renewal failed"),
+            Notice::ClaimFinished(result) => debug!(result = result.as_str(), "a claim was answered"),
             Notice::TookOver(took) => debug!(took_ms = millis(*took), "claimed the lock after it became free"),
             Notice::TermEnded { leader, how } => terms::ended(leader, *how),
             Notice::LeaderReplaced { former, how, time, .. } => terms::replaced(former, *how, *time),
@@ -261,7 +273,9 @@ impl Reporter {
         message: &str,
         now: Instant,
     ) {
-        let should_log_failure = self.should_log_failure(endpoint, kind, now);
+        let say_again = if needs_operator(kind) { FAULT_LOG_INTERVAL } else { OUTAGE_LOG_INTERVAL };
+        let should_log_failure =
+            note_failure(&mut self.failing, (endpoint, kind), FAILURE_SERIES_TIMEOUT, say_again, now);
         let (url, operation, code) = (self.url(endpoint), operation.as_str(), kind.as_str());
         if !should_log_failure {
             debug!(endpoint = url, operation, code, error = message, "etcd failed again");
@@ -290,16 +304,6 @@ impl Reporter {
             CallErrorKind::Tls => "trying again",
         };
         warn!(endpoint = url, operation, code, error = message, "etcd failed: {next}");
-    }
-
-    /// Whether to log this failure: it begins a series, or the last line about its series is old enough.
-    fn should_log_failure(&mut self, endpoint: EndpointId, kind: CallErrorKind, now: Instant) -> bool {
-        let say_again = if needs_operator(kind) { FAULT_LOG_INTERVAL } else { OUTAGE_LOG_INTERVAL };
-        let key = (endpoint, kind);
-        let known = self.failing.get(&key).filter(|series| now.since(series.last) < FAILURE_SERIES_TIMEOUT);
-        let logged_at = known.map(|series| series.logged_at).filter(|logged_at| now.since(*logged_at) < say_again);
-        self.failing.insert(key, FailureSeries { last: now, logged_at: logged_at.unwrap_or(now) });
-        logged_at.is_none()
     }
 
     fn store_back(&mut self) {
@@ -390,15 +394,6 @@ fn superseded() {
          this sidecar's --state-dir; stop one of the two, and give each sidecar its own --identity and \
          --state-dir"
     );
-}
-
-fn renewal_failed(failure: RenewalFailure) {
-    // A renewal is tried again well before `until`. If it keeps failing, other log lines report what follows.
-    debug!(result = failure.as_str(), "a renewal failed");
-}
-
-fn claim_answered(result: ClaimResult) {
-    debug!(result = result.as_str(), "a claim was answered");
 }
 
 #[cfg(test)]

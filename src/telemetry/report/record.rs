@@ -7,7 +7,7 @@ use bellwether_process::input::printable;
 use bellwether_types::time::Instant;
 use tracing::{debug, error, warn};
 
-use super::{FAILURE_SERIES_TIMEOUT, FAULT_LOG_INTERVAL, FailureSeries, OUTAGE_LOG_INTERVAL, Reporter};
+use super::{FAILURE_SERIES_TIMEOUT, FAULT_LOG_INTERVAL, OUTAGE_LOG_INTERVAL, Reporter, note_failure};
 
 /// What failed. Each has its own series in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -68,10 +68,7 @@ impl Reporter {
             RecordFailure::Unanswered => (FAILURE_SERIES_TIMEOUT, OUTAGE_LOG_INTERVAL),
             RecordFailure::Watch => (OUTAGE_LOG_INTERVAL, Duration::MAX),
         };
-        let known = self.failing_record.get(&failure).filter(|series| now.since(series.last) < over_after);
-        let logged_at = known.map(|series| series.logged_at).filter(|logged_at| now.since(*logged_at) < say_again);
-        self.failing_record.insert(failure, FailureSeries { last: now, logged_at: logged_at.unwrap_or(now) });
-        if logged_at.is_none() {
+        if note_failure(&mut self.failing_record, failure, over_after, say_again, now) {
             warn!(error = %printable(message), "{} {what}", self.store);
         } else {
             debug!(error = %printable(message), "{} failed again", self.store);

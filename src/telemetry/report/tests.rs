@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bellwether_election::etcd::WatchTarget;
-use bellwether_election::{KnownLeader, Leaderless, Participation, PublicState, Reason, TermEnd};
+use bellwether_election::{KnownLeader, Leaderless, Participation, PublicState, Reason, RenewalFailure, TermEnd};
 use bellwether_kubernetes_pod::LabelOffReason;
 use bellwether_process::input::shell_word;
 use bellwether_store::ElectionName;
