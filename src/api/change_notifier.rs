@@ -6,6 +6,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
+
 use super::shared::Shared;
 
 /// While this candidate leads, the clock is read at least this often. Timers do not run while the machine is suspended,
@@ -30,18 +32,12 @@ pub(super) async fn notify_of_changes(shared: Arc<Shared>) -> Infallible {
             Duration::ZERO => CLOCK_CHECK_INTERVAL,
             left => left.clamp(CLOCK_CHECK_INTERVAL_MIN, CLOCK_CHECK_INTERVAL),
         });
-        let look = async {
-            match left {
-                Some(left) => tokio::time::sleep(left).await,
-                None => pending().await,
-            }
-        };
         tokio::select! {
             changed = views.changed() => if changed.is_err() {
                 // The driver has ended, and the process is about to end.
                 pending::<()>().await;
             },
-            () = look => {}
+            Some(()) = OptionFuture::from(left.map(tokio::time::sleep)) => {}
         }
     }
 }

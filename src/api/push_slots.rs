@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use prometheus::IntGauge;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::telemetry::metrics::{Metrics, PushKind};
 
@@ -41,14 +41,10 @@ impl PushSlots {
 
     /// Takes a slot, if one is free.
     pub(super) fn take(&self, push: PushKind) -> Option<PushSlot> {
-        match Arc::clone(&self.free).try_acquire_owned() {
-            Ok(permit) => {
-                let open = self.metrics.push_gauge(push);
-                open.inc();
-                Some(PushSlot { _permit: permit, open })
-            }
-            Err(TryAcquireError::NoPermits | TryAcquireError::Closed) => None,
-        }
+        let permit = Arc::clone(&self.free).try_acquire_owned().ok()?;
+        let open = self.metrics.push_gauge(push);
+        open.inc();
+        Some(PushSlot { _permit: permit, open })
     }
 }
 

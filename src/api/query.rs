@@ -97,6 +97,11 @@ pub(super) fn read_duration(text: &str, allowed: RangeInclusive<Duration>) -> Re
     })
 }
 
+pub(super) fn read_duration_up_to(text: &str, max: Duration) -> Result<Duration, FaultPhrase> {
+    let duration = parse_duration(text)?;
+    if duration > max { Err(format!("is longer than {}", HumanDuration(max)).into()) } else { Ok(duration) }
+}
+
 pub(super) fn read_switch(text: &str) -> Result<bool, &'static str> {
     text.parse().map_err(|_other| "is neither true nor false")
 }

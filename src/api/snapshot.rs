@@ -125,15 +125,10 @@ impl<'a> ViewSnapshot<'a> {
     fn since(&self) -> WallTime {
         match self.view.lead {
             // There has been no leader since the deadline passed. The view does not show that yet.
-            Some(lead) if self.leading.is_none() => ago(self.now, self.now.boot.since(lead.until.boot())),
+            Some(lead) if self.leading.is_none() => self.now.wall.before(self.now.boot.since(lead.until.boot())),
             Some(_) | None => self.view.since,
         }
     }
-}
-
-fn ago(now: ClockReading, by: Duration) -> WallTime {
-    let by = i64::try_from(by.as_nanos()).unwrap_or(i64::MAX);
-    WallTime::from_unix_nanos(now.wall.unix_nanos().saturating_sub(by))
 }
 
 /// The body of `/`.

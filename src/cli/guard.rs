@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::os::fd::RawFd;
 
+use bellwether_supervisor::{GuardianError, KillMode};
 use clap::Args;
 
 use super::exit::Exit;
@@ -34,13 +35,10 @@ pub fn guard(flags: &GuardFlags) -> Exit {
     if let Err(fault) = sabotage() {
         return fail(Exit::Configuration, fault);
     }
-    let kill_mode =
-        if flags.mixed { bellwether_supervisor::KillMode::Mixed } else { bellwether_supervisor::KillMode::Group };
+    let kill_mode = if flags.mixed { KillMode::Mixed } else { KillMode::Group };
     match bellwether_supervisor::guard(&flags.command, &flags.lock_descriptors, flags.standalone, kill_mode) {
         Ok(()) => Exit::Done,
-        Err(error @ bellwether_supervisor::GuardianError::NoSocket) => fail(Exit::Configuration, error),
-        Err(
-            error @ (bellwether_supervisor::GuardianError::System(_) | bellwether_supervisor::GuardianError::Order(_)),
-        ) => fail(Exit::Internal, error),
+        Err(error @ GuardianError::NoSocket) => fail(Exit::Configuration, error),
+        Err(error @ (GuardianError::System(_) | GuardianError::Order(_))) => fail(Exit::Internal, error),
     }
 }

@@ -28,12 +28,6 @@ pub struct CommandProbes {
     judgements: Option<BoxStream<'static, CommandHealth>>,
 }
 
-impl std::fmt::Debug for CommandProbes {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("CommandProbes").finish_non_exhaustive()
-    }
-}
-
 impl CommandProbes {
     /// Probes nothing yet.
     #[must_use]

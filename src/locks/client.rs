@@ -53,29 +53,27 @@ impl LockClient {
 
     /// Begins the end, but named locks are still granted until [`stop`](Self::stop).
     pub fn drain(&self) {
-        if let Some(mut state) = self.0.state() {
-            self.0.turn(&mut state, LockEvent::Drain);
-        }
+        self.send(LockEvent::Drain);
     }
 
     /// Begins the end, or goes on with it. The driver ends when no answer is valid any more.
     pub fn stop(&self) {
-        if let Some(mut state) = self.0.state() {
-            self.0.turn(&mut state, LockEvent::Stop);
-        }
+        self.send(LockEvent::Stop);
     }
 
     /// No further answer outlasts this instant, at which the end begins.
     pub fn end_by(&self, deadline: Instant) {
-        if let Some(mut state) = self.0.state() {
-            self.0.turn(&mut state, LockEvent::EndBy(deadline));
-        }
+        self.send(LockEvent::EndBy(deadline));
     }
 
     /// An application that is not healthy gets no shards while another one is.
     pub fn set_health(&self, is_healthy: bool) {
+        self.send(LockEvent::Health(is_healthy));
+    }
+
+    fn send(&self, event: LockEvent) {
         if let Some(mut state) = self.0.state() {
-            self.0.turn(&mut state, LockEvent::Health(is_healthy));
+            self.0.turn(&mut state, event);
         }
     }
 

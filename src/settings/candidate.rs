@@ -4,9 +4,9 @@ use bellwether_process::input::{
     FaultPhrase, Faults, Flag, Takes, check_identity, check_pod_revision, flags, whole_number,
 };
 use bellwether_types::ids::{Epoch, Identity, PodRevision};
-use ring::digest::{SHA256, digest};
 
 use crate::settings::environment::ProcessEnvironment;
+use crate::settings::lock_label::short_hash;
 
 /// A longer `--pod-revision` is shortened to the length of a label's value. A Lease lists the revisions of three standbys in
 /// an annotation, whose size the admission policies limit.
@@ -72,7 +72,6 @@ fn shortened(revision: &str) -> String {
     if revision.len() <= REVISION_BYTES_MAX {
         return revision.to_owned();
     }
-    let hash = digest(&SHA256, revision.as_bytes());
-    let end = format!("-{:016x}", u64::from_be_bytes(*hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes")));
+    let end = format!("-{}", short_hash(revision));
     format!("{}{end}", &revision[..revision.floor_char_boundary(REVISION_BYTES_MAX - end.len())])
 }

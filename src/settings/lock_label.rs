@@ -29,7 +29,7 @@ pub(super) fn store_annotation_value(lock: &StoreDescription) -> Option<String> 
     (!hashes.is_empty()).then(|| hashes.join(","))
 }
 
-fn short_hash(text: &str) -> String {
+pub(super) fn short_hash(text: &str) -> String {
     let hash = digest(&SHA256, text.as_bytes());
     let first = hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
     format!("{:016x}", u64::from_be_bytes(*first))

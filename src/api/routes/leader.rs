@@ -14,7 +14,6 @@ use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
-use bellwether_process::input::{HumanDuration, parse_duration};
 use bellwether_types::owner::Owner;
 
 use super::owners::{grant, prolong};
@@ -22,7 +21,7 @@ use crate::api::cached_response::OwnerFields;
 use crate::api::connection::{PendingExtension, PendingResponse, record_validity};
 use crate::api::listener::Peer;
 use crate::api::owner_request::OwnerRequest;
-use crate::api::query::{Pair, bad_request, query_pairs, truncated};
+use crate::api::query::{Pair, bad_request, query_pairs, read_duration_up_to, truncated};
 use crate::api::refusal::Refusal;
 use crate::api::sender::refuse_other_sites;
 use crate::api::shared::Shared;
@@ -164,10 +163,7 @@ impl LeaderQuery {
 }
 
 fn read_wait(text: &str) -> Result<Duration, Refusal> {
-    let wait = parse_duration(text).and_then(|wait| {
-        if wait > WAIT_MAX { Err(format!("is longer than {}", HumanDuration(WAIT_MAX)).into()) } else { Ok(wait) }
-    });
-    wait.map_err(|fault| {
+    read_duration_up_to(text, WAIT_MAX).map_err(|fault| {
         bad_request(format!("wait: {:?} {fault}; write it like ?wait=30s&seen=<version>", truncated(text)))
     })
 }

@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Response, StatusCode, Uri, header};
 use bellwether_election::{Event, HandoverRefusal, NotLeading, SUCCESSOR_CHECK_TIMEOUT_MAX, View};
-use bellwether_process::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
+use bellwether_process::input::{FaultPhrase, HumanDuration, check_identity};
 use bellwether_process::timestamps::millis;
 use bellwether_types::ids::{Identity, Term};
 use serde::Serialize;
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::api::connection::PendingExtension;
 use crate::api::listener::Peer;
-use crate::api::query::{bad_request, query_pairs, truncated};
+use crate::api::query::{bad_request, query_pairs, read_duration_up_to, truncated};
 use crate::api::refusal::{Refusal, json};
 use crate::api::sender::Allowed;
 use crate::api::shared::Shared;
@@ -36,14 +36,9 @@ const COOLDOWN_MAX: Duration = Duration::from_hours(1);
 /// Parses how long a candidate that resigns does not claim the lock.
 ///
 /// # Errors
-/// The error of [`parse_duration`], or that the duration is longer than an hour.
+/// When the text is not a duration, or the duration is longer than an hour.
 pub fn parse_cooldown(text: &str) -> Result<Duration, FaultPhrase> {
-    let cooldown = parse_duration(text)?;
-    if cooldown > COOLDOWN_MAX {
-        Err(format!("is longer than {}", HumanDuration(COOLDOWN_MAX)).into())
-    } else {
-        Ok(cooldown)
-    }
+    read_duration_up_to(text, COOLDOWN_MAX)
 }
 
 /// The candidate answers within its own limit. The rest is for a driver that is busy or has stopped.

@@ -1,6 +1,5 @@
 //! Asks the running sidecar of this replica. Only it knows whether its work fails, or what it has seen of the store before.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use bellwether_election::workers::{Worker, WorkerLoss};
@@ -9,9 +8,8 @@ use bellwether_store::{Findings, Topic, Verdict};
 use hyper::Method;
 use serde::Deserialize;
 
-use crate::api::{DeputyBody, HttpListen};
+use crate::api::DeputyBody;
 use crate::cli::ask::ask;
-use crate::health::HostPort;
 use crate::settings::ApiAddress;
 use crate::sidecar::Config;
 
@@ -36,10 +34,7 @@ pub(super) struct SidecarAtAddress {
 impl SidecarAtAddress {
     /// `None`: no sidecar responds at the first address of `--http`.
     pub(super) async fn ask(config: &Config) -> Option<Self> {
-        let address = match config.http.listen.first()? {
-            HttpListen::Tcp(address) | HttpListen::TcpIfAvailable(address) => local(*address),
-            HttpListen::Unix(path) => ApiAddress::Unix(path.clone()),
-        };
+        let address = ApiAddress::of_http(config.http.listen.first()?);
         // Nothing acts on this response, so a release need not wait for it.
         let response = ask(&address, Method::GET, "/status?valid_for=0s", TIMEOUT).await.ok()?;
         serde_json::from_str(&response.body).ok()
@@ -78,9 +73,4 @@ impl SidecarAtAddress {
             (None, _, _) => {}
         }
     }
-}
-
-fn local(address: SocketAddr) -> ApiAddress {
-    let ip = if address.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { address.ip() };
-    ApiAddress::Tcp(HostPort { host: ip.to_string(), port: address.port() })
 }

@@ -150,40 +150,27 @@ mod tests {
             registered_at: at.clone(),
             ..CandidateBody::default()
         });
+        let told_by = ReportSource::Sidecar {
+            address: "http://127.0.0.1:4040".into(),
+            identity: "web-1".into(),
+            part: Some("candidate".into()),
+            state: "standby".into(),
+            etcd: Some("connected".into()),
+            store: None,
+            not_leading: Some("web-0 holds the lock".into()),
+        };
         StatusReport {
-            election: "default/web".into(),
-            missing: false,
-            lock: None,
-            record: None,
             leader: Some(ReportedLeader {
                 identity: "web-0".into(),
                 epoch: Some(0),
                 term: 48_213,
                 lease_remaining_s: Some(12),
             }),
-            leader_is_unknown: false,
             work: WorkStatus::Running,
-            wait: None,
-            warnings: Vec::new(),
-            recent_terms: Vec::new(),
-            deputy: None,
             since: Some("2026-11-22T07:00:05Z".into()),
-            told_by: ReportSource::Sidecar {
-                address: "http://127.0.0.1:4040".into(),
-                identity: "web-1".into(),
-                part: Some("candidate".into()),
-                state: "standby".into(),
-                etcd: Some("connected".into()),
-                store: None,
-                not_leading: Some("web-0 holds the lock".into()),
-            },
-            notes: Vec::new(),
             candidates: with_roles(&queue, Some("web-0"), ListState::Current),
             candidates_total: Some(3),
-            jobs: Vec::new(),
-            locks: Vec::new(),
-            locks_are_cut: false,
-            shards: Vec::new(),
+            ..StatusReport::empty("default/web".into(), told_by)
         }
     }
 

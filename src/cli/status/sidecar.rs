@@ -171,8 +171,16 @@ fn report(address: &ApiAddress, body: StatusBody, of_other: LeaderEvidence) -> S
             other.role = CandidateRole::Unknown;
         }
     }
+    let told_by = ReportSource::Sidecar {
+        address: address.to_string(),
+        identity: body.summary.identity,
+        part: body.part,
+        state: body.summary.state,
+        etcd: body.summary.etcd,
+        store: body.summary.store,
+        not_leading: body.not_leading,
+    };
     StatusReport {
-        election: body.summary.election,
         lock: body.lock,
         record: body.record,
         since,
@@ -185,26 +193,11 @@ fn report(address: &ApiAddress, body: StatusBody, of_other: LeaderEvidence) -> S
             term: body.summary.term,
             lease_remaining_s: None,
         }),
-        told_by: ReportSource::Sidecar {
-            address: address.to_string(),
-            identity: body.summary.identity,
-            part: body.part,
-            state: body.summary.state,
-            etcd: body.summary.etcd,
-            store: body.summary.store,
-            not_leading: body.not_leading,
-        },
         notes,
         leader_is_unknown,
         work: WorkStatus::of(evidence),
         recent_terms: body.recent_terms,
-        wait: None,
-        warnings: Vec::new(),
-        missing: false,
-        jobs: Vec::new(),
-        locks: Vec::new(),
-        locks_are_cut: false,
-        shards: Vec::new(),
+        ..StatusReport::empty(body.summary.election, told_by)
     }
 }
 
