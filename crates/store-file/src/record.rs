@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use bellwether_election::{Holder, NotedStandby, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, SharedRecord};
+use bellwether_election::{Holder, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, SharedRecord};
 use bellwether_process::timestamps::{timestamp, wall_time};
-use bellwether_store::formats::note::{LeaderJson, RankJson, SuccessorJson};
+use bellwether_store::formats::note::{LeaderJson, StandbyJson, SuccessorJson};
 use bellwether_store::formats::version::format_version;
-use bellwether_types::ids::{Epoch, Identity, PodRevision, Revision, Server, Uid};
+use bellwether_types::ids::{Epoch, Revision, Server, Uid};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -43,22 +43,9 @@ struct TermJson {
     leader: LeaderJson,
 }
 
-#[derive(Deserialize, Serialize)]
-struct StandbyJson {
-    identity: String,
-    pod_revision: Option<String>,
-    #[serde(flatten)]
-    rank: RankJson,
-}
-
 pub(super) fn to_bytes(record: &SharedRecord) -> Vec<u8> {
     let SharedRecord { uid, version, written_on: _, spec, note } = record;
     let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-    let standby = |standby: &NotedStandby| StandbyJson {
-        identity: standby.identity.as_str().to_owned(),
-        pod_revision: standby.pod_revision.as_ref().map(|revision| revision.as_str().to_owned()),
-        rank: RankJson::of(standby),
-    };
     let json = RecordJson {
         version: VERSION,
         uid: uid.0.as_ref().to_owned(),
@@ -75,7 +62,7 @@ pub(super) fn to_bytes(record: &SharedRecord) -> Vec<u8> {
             answer_validity_ns: term.answer_validity.map(nanos),
             leader: LeaderJson::of(term),
         }),
-        standbys: note.standbys.iter().map(standby).collect(),
+        standbys: note.standbys.iter().map(Into::into).collect(),
         successor: note.successor.as_ref().map(Into::into),
     };
     let mut bytes = serde_json::to_vec(&json).expect("numbers, texts and timestamps can be written");
@@ -117,12 +104,6 @@ pub fn parse(content: &[u8]) -> Result<SharedRecord, UnreadableRecord> {
     {
         return Err(UnreadableRecord::OutOfRange);
     }
-    let standby = |standby: &StandbyJson| {
-        standby.rank.add_to(NotedStandby::new(
-            Identity::new(&standby.identity),
-            standby.pod_revision.as_deref().map(PodRevision::new),
-        ))
-    };
     Ok(SharedRecord {
         uid: Uid(json.uid.into()),
         version: Revision(json.revision),
@@ -140,7 +121,7 @@ pub fn parse(content: &[u8]) -> Result<SharedRecord, UnreadableRecord> {
                 answer_validity: term.answer_validity_ns.map(Duration::from_nanos),
                 ..term.leader.add_to(NotedTerm::new(Holder::new(&term.holder), Epoch(term.epoch), Revision(term.term)))
             }),
-            standbys: json.standbys.iter().take(STANDBYS_MAX).map(standby).collect(),
+            standbys: json.standbys.into_iter().take(STANDBYS_MAX).map(Into::into).collect(),
             successor: json.successor.map(Into::into),
             lease_change: None,
         },

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_election::{
-    Holder, LeaseChange, NotedStandby, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, SharedRecord,
-};
+use bellwether_election::{Holder, LeaseChange, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, SharedRecord};
 use bellwether_process::timestamps::{millis, timestamp, wall_time};
-use bellwether_store::formats::note::{LeaderJson, RankJson, SuccessorJson};
-use bellwether_types::ids::{Epoch, Identity, PodRevision, Revision, Uid};
+use bellwether_store::formats::note::{LeaderJson, StandbyJson, SuccessorJson};
+use bellwether_types::ids::{Epoch, Revision, Uid};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -36,14 +34,6 @@ struct RecordJson {
 }
 
 #[derive(Deserialize, Serialize)]
-struct StandbyJson {
-    identity: String,
-    pod_revision: Option<String>,
-    #[serde(flatten)]
-    rank: RankJson,
-}
-
-#[derive(Deserialize, Serialize)]
 #[expect(clippy::struct_field_names, reason = "the names in JSON have their unit")]
 struct LeaseChangeJson {
     shortest_ms: u64,
@@ -52,11 +42,6 @@ struct LeaseChangeJson {
 }
 
 pub(super) fn record_json(spec: &RecordSpec, note: &RecordNote) -> String {
-    let standby = |standby: &NotedStandby| StandbyJson {
-        identity: standby.identity.as_str().to_owned(),
-        pod_revision: standby.pod_revision.as_ref().map(|revision| revision.as_str().to_owned()),
-        rank: RankJson::of(standby),
-    };
     let json = RecordJson {
         version: VERSION,
         lease_ms: spec.duration.map(millis),
@@ -65,7 +50,7 @@ pub(super) fn record_json(spec: &RecordSpec, note: &RecordNote) -> String {
         transitions: spec.transitions,
         term_holder: note.term.as_ref().map(|term| term.holder.as_str().to_owned()),
         leader: note.term.as_ref().map_or_default(LeaderJson::of),
-        standbys: note.standbys.iter().map(standby).collect(),
+        standbys: note.standbys.iter().map(Into::into).collect(),
         successor: note.successor.as_ref().map(Into::into),
         lease_change: note.lease_change.map(|change| LeaseChangeJson {
             shortest_ms: millis(change.shortest),
@@ -93,12 +78,6 @@ pub fn read_record(row: &Row) -> Result<SharedRecord, PostgresError> {
     let term = json.term_holder.zip(row.epoch).zip(row.term).map(|((holder, epoch), term)| {
         json.leader.add_to(NotedTerm::new(Holder::new(&holder), Epoch(epoch), Revision(term)))
     });
-    let standbys = json.standbys.iter().take(STANDBYS_MAX).map(|standby| {
-        standby.rank.add_to(NotedStandby::new(
-            Identity::new(&standby.identity),
-            standby.pod_revision.as_deref().map(PodRevision::new),
-        ))
-    });
     let lease_change = json.lease_change.map(|change| LeaseChange {
         shortest: Duration::from_millis(change.shortest_ms),
         longest: Duration::from_millis(change.longest_ms),
@@ -118,7 +97,7 @@ pub fn read_record(row: &Row) -> Result<SharedRecord, PostgresError> {
         },
         note: RecordNote {
             term,
-            standbys: standbys.collect(),
+            standbys: json.standbys.into_iter().take(STANDBYS_MAX).map(Into::into).collect(),
             successor: json.successor.map(Into::into),
             lease_change,
         },

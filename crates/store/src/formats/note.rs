@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bellwether_election::{NotedStandby, NotedSuccessor, NotedTerm, Readiness};
 use bellwether_process::timestamps::{millis, timestamp, wall_time};
-use bellwether_types::ids::{Address, Identity, Nonce, Priority, Protocol};
+use bellwether_types::ids::{Address, Identity, Nonce, PodRevision, Priority, Protocol};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -137,6 +137,28 @@ impl RankJson {
             nonce,
             ..standby
         }
+    }
+}
+
+/// A standby in a file or a row. A Lease spells its fields in another way.
+#[derive(Deserialize, Serialize)]
+pub struct StandbyJson {
+    identity: String,
+    pod_revision: Option<String>,
+    #[serde(flatten)]
+    rank: RankJson,
+}
+
+impl From<&NotedStandby> for StandbyJson {
+    fn from(standby: &NotedStandby) -> Self {
+        let pod_revision = standby.pod_revision.as_ref().map(|revision| revision.as_str().to_owned());
+        Self { identity: standby.identity.as_str().to_owned(), pod_revision, rank: RankJson::of(standby) }
+    }
+}
+
+impl From<StandbyJson> for NotedStandby {
+    fn from(json: StandbyJson) -> Self {
+        json.rank.add_to(Self::new(Identity::new(&json.identity), json.pod_revision.as_deref().map(PodRevision::new)))
     }
 }
 
