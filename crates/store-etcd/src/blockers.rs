@@ -70,7 +70,7 @@ impl BlockerKeys {
 
     /// Runs a transaction whose last `reads` operations read vetoes.
     async fn run(&self, client: &mut Client, reads: usize, txn: Txn) -> Result<(TxnResponse, Blockers), CallError> {
-        let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
+        let response = client.txn(txn).await.map_err(from_client_error)?;
         let found = response.op_responses().into_iter().rev().take(reads).flat_map(|read| match read {
             TxnOpResponse::Get(mut read) => read.take_kvs(),
             TxnOpResponse::Put(_) | TxnOpResponse::Delete(_) | TxnOpResponse::Txn(_) => Vec::new(),
@@ -111,7 +111,7 @@ impl BlockerKeys {
         if compares.is_empty() {
             return Ok(false);
         }
-        let response = client.txn(Txn::new().when(compares)).await.map_err(|error| from_client_error(&error))?;
+        let response = client.txn(Txn::new().when(compares)).await.map_err(from_client_error)?;
         Ok(!response.succeeded())
     }
 

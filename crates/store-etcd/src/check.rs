@@ -72,7 +72,7 @@ async fn try_member(
     let probed = probed.map_err(|error| add_failure(&error, config, found)).ok()?;
     // Unlike the status, a read needs the other members and a login. The permissions are tested later.
     let get = |session: Session| async move {
-        match session.client().await?.get(key.as_str(), None).await.map_err(|error| from_client_error(&error)) {
+        match session.client().await?.get(key.as_str(), None).await.map_err(from_client_error) {
             Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(()),
             read => read.map(drop),
         }
@@ -200,7 +200,7 @@ async fn try_access(cluster: &Cluster, key: &LockKeyName, request: &CheckRequest
 async fn dry_run(endpoint: &Endpoint, operation: &TxnOp, request: &CheckRequest) -> Result<(), CallError> {
     let send = |session: Session| async move {
         let txn = Txn::new().or_else([operation.clone()]);
-        session.client().await?.txn(txn).await.map(drop).map_err(|error| from_client_error(&error))
+        session.client().await?.txn(txn).await.map(drop).map_err(from_client_error)
     };
     endpoint.call_within(request.timeout, request.timeout, send).await
 }

@@ -37,11 +37,11 @@ impl ReadPath {
         options: GetOptions,
     ) -> Result<(Header, GetResponse), CallError> {
         if self == Self::ReadIndex {
-            let found = client.get(key, Some(options)).await.map_err(|error| from_client_error(&error))?;
+            let found = client.get(key, Some(options)).await.map_err(from_client_error)?;
             return Ok((header(found.header())?, found));
         }
         let done = client.txn(self.txn(vec![TxnOp::get(key, Some(options))])).await;
-        let done = done.map_err(|error| from_client_error(&error))?;
+        let done = done.map_err(from_client_error)?;
         let Some(TxnOpResponse::Get(found)) = done.op_responses().pop() else {
             return Err(missing_in_response("a read"));
         };

@@ -177,7 +177,7 @@ impl Connection {
         options: GetOptions,
     ) -> Result<Access, CallError> {
         let read = self.client(token).await?.get("health", Some(options.with_count_only())).await;
-        match read.map_err(|error| from_client_error(&error)) {
+        match read.map_err(from_client_error) {
             Ok(_) => Ok(Access::Granted),
             Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(Access::Denied),
             Err(error) if error.kind == CallErrorKind::Unauthenticated => Ok(Access::after_refusal(&error)),
@@ -300,7 +300,7 @@ impl State {
 /// Does no IO, because the options contain no user.
 pub(super) async fn client_of(service: Service) -> Result<Client, CallError> {
     let channel = etcd_client::Channel::Custom(BoxCloneSyncService::new(service.map_err(BoxError::from)));
-    Client::from_channel(channel, None).await.map_err(|error| from_client_error(&error))
+    Client::from_channel(channel, None).await.map_err(from_client_error)
 }
 
 pub(super) async fn wait_for_some<T: Clone>(value: &watch::Sender<Option<T>>) -> T {

@@ -190,7 +190,7 @@ impl Endpoint {
         self.was_asked_for_version.store(false, Ordering::Relaxed);
     }
 
-    /// Streams on the connection stay until the core closes them.
+    /// Makes the next call open a new connection. Streams on the old one stay until the core closes them.
     pub(super) fn drop_connection(&self) {
         self.channel.redial();
     }

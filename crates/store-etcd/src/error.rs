@@ -86,11 +86,6 @@ impl From<Failures> for StoreError {
 #[error("{}", .0.message)]
 pub(super) struct TransportFailure(pub(super) CallError);
 
-/// The transport failure, if this source of an error is one.
-fn transport_failure<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a CallError> {
-    error.downcast_ref::<TransportFailure>().map(|failure| &failure.0)
-}
-
 /// A [`CallError`] of this kind.
 pub(super) fn call_error(kind: CallErrorKind, message: impl Into<String>) -> CallError {
     CallError { kind, message: message.into() }
@@ -205,11 +200,11 @@ pub(super) fn is_auth_disabled(error: &etcd_client::Error) -> bool {
     clippy::wildcard_enum_match_arm,
     reason = "the client crate's enum: what is not told apart here is told in its words"
 )]
-pub(super) fn from_client_error(error: &etcd_client::Error) -> CallError {
+pub(super) fn from_client_error(error: etcd_client::Error) -> CallError {
     match error {
-        etcd_client::Error::GRpcStatus(status) => from_status(status),
-        etcd_client::Error::TransportError(error) => from_transport_error(error),
-        etcd_client::Error::IoError(error) => from_transport_error(error),
+        etcd_client::Error::GRpcStatus(status) => from_status(&status),
+        etcd_client::Error::TransportError(error) => from_transport_error(&error),
+        etcd_client::Error::IoError(error) => from_transport_error(&error),
         other => call_error(CallErrorKind::Other, other.to_string()),
     }
 }
@@ -282,7 +277,7 @@ pub(super) fn from_transport_error(error: &(dyn StdError + 'static)) -> CallErro
     let mut words = error.to_string();
     let mut next = Some(error);
     while let Some(error) = next {
-        if let Some(failure) = transport_failure(error) {
+        if let Some(TransportFailure(failure)) = error.downcast_ref() {
             return failure.clone();
         }
         if let Some(tls) = error.downcast_ref::<rustls::Error>() {

@@ -100,7 +100,7 @@ impl HeldAccess {
     ) -> Result<TxnResponse, CallError> {
         let mut held = self.permitted();
         loop {
-            match client.txn(build(held)).await.map_err(|error| from_client_error(&error)) {
+            match client.txn(build(held)).await.map_err(from_client_error) {
                 Err(error) if error.kind == CallErrorKind::PermissionDenied && held.is_some() => held = None,
                 result => return result.inspect(|_| self.note_success(held)),
             }

@@ -78,7 +78,7 @@ pub(super) async fn run(endpoint: &Endpoint, attempt_timeout: Duration, id: Stre
             let is_waiting = watch::Sender::new(true);
             let error = tokio::select! {
                 biased;
-                error = serve(&session, id, channels, &is_waiting) => error,
+                Err(error) = serve(&session, id, channels, &is_waiting) => error,
                 error = session.end_of_streams() => error,
                 Err(error) = supervise(&session, &is_waiting) => error,
             };
@@ -95,9 +95,7 @@ pub(super) async fn renew_once(session: &Session, lease: LeaseId) -> Result<(Hea
     sends.try_send(KeepAliveRequest::of(lease)).expect("an empty channel takes one");
     let to_send = stream::poll_fn(move |context| to_send.poll_recv(context));
     let mut responses = open(session.service(), to_send).await?;
-    let response = responses.message().await.map_err(|status| from_status(&status))?;
-    let response =
-        response.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"))?;
+    let response = receive(&mut responses).await?;
     let header = response.header.ok_or_else(|| missing_in_response("its header"))?;
     Ok((header.into(), response.ttl))
 }
@@ -120,31 +118,29 @@ async fn serve(
     id: StreamId,
     mut channels: StreamChannels,
     is_waiting: &watch::Sender<bool>,
-) -> CallError {
+) -> Result<Infallible, CallError> {
     let on_send = is_waiting.clone();
     let sends = stream::poll_fn(move |context| channels.sends.poll_recv(context)).map(move |request| {
         on_send.send_replace(true);
         request
     });
-    let mut responses = match open(session.service(), sends).await {
-        Ok(responses) => responses,
-        Err(error) => return error,
-    };
+    let mut responses = open(session.service(), sends).await?;
     loop {
-        let response = match responses.message().await {
-            Ok(Some(response)) => response,
-            Ok(None) => return call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"),
-            Err(status) => return from_status(&status),
-        };
+        let response = receive(&mut responses).await?;
         session.connection.note_message();
         is_waiting.send_replace(false);
-        let Some(header) = response.header else { return missing_in_response("its header") };
+        let header = response.header.ok_or_else(|| missing_in_response("its header"))?;
         report(
             &channels.reports,
             EtcdEvent::KeepAliveResponded { stream: id, header: header.into(), ttl_seconds: response.ttl },
         )
         .await;
     }
+}
+
+async fn receive(responses: &mut Streaming<KeepAliveResponse>) -> Result<KeepAliveResponse, CallError> {
+    let response = responses.message().await.map_err(|status| from_status(&status))?;
+    response.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"))
 }
 
 /// Opens the gRPC stream. This returns only after the first keep-alive, because etcd sends headers with its response.

@@ -54,10 +54,7 @@ impl ElectionKeys {
     pub(super) fn read_lock(&self) -> TxnOp {
         match self.lock.layout() {
             Layout::Key => TxnOp::get(self.lock(), None),
-            Layout::Queue => {
-                let oldest = GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend);
-                TxnOp::get(self.candidates_prefix(), Some(oldest.with_limit(1)))
-            }
+            Layout::Queue => TxnOp::get(self.candidates_prefix(), Some(oldest(1))),
         }
     }
 
@@ -134,6 +131,12 @@ impl ElectionKeys {
             mod_revision: Revision(kv.mod_revision()),
         }
     }
+}
+
+/// Selects this many of the oldest keys with a prefix.
+pub(super) fn oldest(limit: usize) -> GetOptions {
+    let limit = i64::try_from(limit).expect("a small constant");
+    GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend).with_limit(limit)
 }
 
 pub(super) fn header(header: Option<&ResponseHeader>) -> Result<Header, CallError> {

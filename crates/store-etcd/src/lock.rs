@@ -115,7 +115,7 @@ impl Etcd {
             EtcdEffect::Request(request) => self.request(request),
             EtcdEffect::KeepAlive { stream, endpoint, lease } => self.keep_alive(stream, endpoint, lease),
             EtcdEffect::CloseStream(stream) => self.close_stream(stream),
-            EtcdEffect::Redial(endpoint) => self.redial(endpoint),
+            EtcdEffect::Redial(endpoint) => self.endpoint(endpoint).drop_connection(),
             EtcdEffect::Watch { watch, endpoint, target, from } => self.watch(watch, endpoint, target, from),
             EtcdEffect::Unwatch(watch) => self.unwatch(watch),
         }
@@ -177,11 +177,6 @@ impl Etcd {
         let task = self.tasks.spawn(async move { keep_alive::run(&endpoint, attempt_timeout, stream, channels).await });
         self.streams.insert(stream, StreamHandle { sends, task });
         true
-    }
-
-    /// Makes the next call to this endpoint open a new connection.
-    pub fn redial(&self, endpoint: EndpointId) {
-        self.endpoint(endpoint).drop_connection();
     }
 
     /// Closes a keep-alive stream. No further event is reported for the stream.

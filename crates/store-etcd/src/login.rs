@@ -299,7 +299,7 @@ async fn authenticate(connection: Arc<Connection>, auth: AuthConfig) -> Result<T
         }
         Err(error) if is_auth_disabled(&error) => Ok(None),
         Err(error) => {
-            let mut error = from_client_error(&error);
+            let mut error = from_client_error(error);
             if error.kind == CallErrorKind::Unauthenticated && has_white_space {
                 error.message.push_str(" (the password begins or ends with white space)");
             }

@@ -144,5 +144,5 @@ async fn knows(endpoint: &Endpoint, lease: LeaseId) -> Result<Option<bool>, Call
 
 async fn look_up(session: Session, lease: LeaseId) -> Result<bool, CallError> {
     let found = session.client().await?.lease_time_to_live(lease.0, None).await;
-    Ok(found.map_err(|error| from_client_error(&error))?.granted_ttl() > 0)
+    Ok(found.map_err(from_client_error)?.granted_ttl() > 0)
 }

@@ -224,8 +224,6 @@ where
     Answer: Future<Output = Result<T, etcd_client::Error>>,
 {
     let call = &call;
-    let answer = |session: Session| async move {
-        call(session.client().await?).await.map_err(|error| from_client_error(&error))
-    };
+    let answer = |session: Session| async move { call(session.client().await?).await.map_err(from_client_error) };
     endpoint.call(ATTEMPT_TIMEOUT, answer).await
 }

@@ -21,7 +21,7 @@ use super::version::advise_on_version;
 /// 3.6.11). For these, version and alarms come from the pages that etcd serves over HTTP to every user.
 pub(super) async fn probe(session: &Session) -> CallResult {
     let status = async {
-        match session.client().await?.status().await.map_err(|error| from_client_error(&error)) {
+        match session.client().await?.status().await.map_err(from_client_error) {
             Ok(status) if status.is_learner() => Err(unsupported(Unsupported::Learner)),
             Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(None),
             status => status.map(Some),
@@ -67,7 +67,7 @@ pub(super) async fn check_version(endpoint: &Endpoint) {
 /// `None` if the server does not show its version to this user.
 pub(super) async fn ask_version(endpoint: &Endpoint, timeout: Duration) -> Result<Option<String>, CallError> {
     let ask = |session: Session| async move {
-        match session.client().await?.status().await.map_err(|it| from_client_error(&it)) {
+        match session.client().await?.status().await.map_err(from_client_error) {
             Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(version_page(&session).await),
             status => Ok(Some(status?.version().to_owned())),
         }

@@ -11,7 +11,7 @@ use bellwether_store::{
     ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, NamedRecord, StoreCall, StoreError,
     Survey, SurveyScope, Surveyor,
 };
-use bellwether_types::ids::{Identity, LeaseId, Revision};
+use bellwether_types::ids::{Identity, Revision};
 use etcd_client::GetOptions;
 use futures_util::future::OptionFuture;
 use futures_util::{StreamExt as _, stream};
@@ -25,6 +25,7 @@ use super::pool::{ATTEMPT_TIMEOUT, Pool, ReadPolicy};
 use super::probe::ask_version;
 use super::records::list;
 use super::session::Session;
+use super::term_end_query::lease_time;
 use super::version::known_problem;
 
 /// The names of this many keys are far below the 4 MiB that one answer may have.
@@ -136,7 +137,7 @@ impl KeySurveyor {
             let start = &from;
             let read = |session: Session| async move {
                 let page = session.client().await?.get(start.clone(), Some(options.clone())).await;
-                page.map_err(|error| advise(from_client_error(&error)))
+                page.map_err(|error| advise(from_client_error(error)))
             };
             let page = self.read(read).await??;
             for (election, is_job) in page.kvs().iter().filter_map(|kv| election_of(kv.key_str().ok()?)) {
@@ -157,10 +158,7 @@ impl KeySurveyor {
 
     async fn records(&self, key: &LockKeyName) -> Result<Vec<NamedRecord>, StoreError> {
         let prefix = &key.jobs_prefix();
-        let read = |session: Session| async move {
-            list(session.client().await?, prefix).await.map_err(|error| from_client_error(&error))
-        };
-        self.read(read).await?.map_err(|failures| store_error(failures.first(), prefix))
+        self.read(|session| list(session, prefix)).await?.map_err(|failures| store_error(failures.first(), prefix))
     }
 }
 
@@ -203,9 +201,9 @@ async fn read_keys(session: Session, name: &LockKeyName) -> Result<ElectionSnaps
         return Err(call_error(CallErrorKind::Other, message));
     }
     let candidates_total = candidates_total.saturating_sub(drop_second_keys(&mut candidates));
-    let (lock_lease, lock_lease_remaining) = match lock.as_ref().and_then(|lock| lock.lease) {
-        Some(lease) => lease_times(&mut client, lease).await?.unzip(),
-        None => (None, None),
+    let lease_time = match lock.as_ref().and_then(|lock| lock.lease) {
+        Some(lease) => lease_time(&mut client, lease).await?,
+        None => None,
     };
     let (lock_key, revision) = (keys.lock_name(&candidates), answer.header.revision);
     // The record of a job is neither a candidate nor the lock.
@@ -224,7 +222,7 @@ async fn read_keys(session: Session, name: &LockKeyName) -> Result<ElectionSnaps
     }
     let mut holder_key = lock.as_ref().and_then(|lock| candidates.iter().find(|key| key.is_of_holder(lock))).cloned();
     if let Some(lock) = lock.as_ref().filter(|_| holder_key.is_none() && candidates_total > candidates.len() as u64) {
-        let read = client.get(name.candidate(&lock.holder), None).await.map_err(|error| from_client_error(&error))?;
+        let read = client.get(name.candidate(&lock.holder), None).await.map_err(from_client_error)?;
         holder_key = read.kvs().first().map(|kv| keys.candidate_key(kv)).filter(|key| key.is_of_holder(lock));
     }
     let candidates = candidates.into_iter().filter(|key| as_job(key).is_none());
@@ -236,18 +234,8 @@ async fn read_keys(session: Session, name: &LockKeyName) -> Result<ElectionSnaps
         candidates,
         candidates_total,
         revision,
-        lock_lease_remaining,
-        lock_lease,
+        lock_lease_remaining: lease_time.as_ref().map(|time| time.remaining),
+        lock_lease: lease_time.map(|time| time.granted),
         warnings,
     })
-}
-
-/// The granted and the remaining TTL. etcd reports a granted TTL of 0 for a lease that it has revoked.
-async fn lease_times(
-    client: &mut etcd_client::Client,
-    lease: LeaseId,
-) -> Result<Option<(Duration, Duration)>, CallError> {
-    let response = client.lease_time_to_live(lease.0, None).await.map_err(|error| from_client_error(&error))?;
-    let seconds = |ttl: i64| Duration::from_secs(ttl.try_into().unwrap_or(0));
-    Ok((response.granted_ttl() > 0).then(|| (seconds(response.granted_ttl()), seconds(response.ttl()))))
 }

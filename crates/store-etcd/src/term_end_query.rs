@@ -41,9 +41,9 @@ where
         .ok()
 }
 
-/// `None` if the lease does not exist.
-async fn lease_time(client: &mut Client, lease: LeaseId) -> Result<Option<LeaseTime>, CallError> {
-    let response = client.lease_time_to_live(lease.0, None).await.map_err(|error| from_client_error(&error))?;
+/// `None` if the lease does not exist. etcd reports a granted TTL of 0 for a lease that it has revoked.
+pub(super) async fn lease_time(client: &mut Client, lease: LeaseId) -> Result<Option<LeaseTime>, CallError> {
+    let response = client.lease_time_to_live(lease.0, None).await.map_err(from_client_error)?;
     let [granted, remaining] =
         [response.granted_ttl(), response.ttl()].map(|seconds| Duration::from_secs(seconds.try_into().unwrap_or(0)));
     Ok((!granted.is_zero()).then_some(LeaseTime { granted, remaining }))
@@ -107,5 +107,5 @@ async fn find_deletion(
 /// The key at a past revision, if it was attached to this lease.
 async fn read_at(client: &mut Client, key: &str, lease: LeaseId, revision: i64) -> Result<Option<KeyValue>, CallError> {
     let read = client.get(key, Some(GetOptions::new().with_revision(revision))).await;
-    Ok(read.map_err(|error| from_client_error(&error))?.take_kvs().pop().filter(|kv| kv.lease() == lease.0))
+    Ok(read.map_err(from_client_error)?.take_kvs().pop().filter(|kv| kv.lease() == lease.0))
 }

@@ -57,7 +57,7 @@ impl WatchTask {
         }
         let mut client = session.client().await?;
         let opened = client.watch(keys.watch_key(&self.target), Some(options));
-        let mut stream = session.supervise(opened.map_err(|error| from_client_error(&error))).await?;
+        let mut stream = session.supervise(opened.map_err(from_client_error)).await?;
         loop {
             let response = receive(&mut stream).await?;
             session.connection.note_message();
@@ -95,14 +95,14 @@ impl WatchTask {
 }
 
 async fn receive(stream: &mut WatchStream) -> Result<WatchResponse, CallError> {
-    let response = stream.message().await.map_err(|error| from_client_error(&error))?;
+    let response = stream.message().await.map_err(from_client_error)?;
     response.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the watch"))
 }
 
 /// Returns when etcd has created the watch.
 pub(super) async fn open(session: &Session, key: &str, options: WatchOptions) -> Result<WatchStream, CallError> {
     let opened = session.client().await?.watch(key, Some(options)).await;
-    let mut stream = opened.map_err(|error| from_client_error(&error))?;
+    let mut stream = opened.map_err(from_client_error)?;
     next_response(&mut stream).await.map(|_created| stream)
 }
 

@@ -33,15 +33,14 @@ pub(super) async fn appoint(
         let txn = Txn::new().when(is_unchanged(keys, &own, lease, versions));
         txn.and_then([vec![write], reads.clone()].concat()).or_else(reads)
     };
-    let response = match client.txn(txn(put)).await.map_err(|error| from_client_error(&error)) {
+    let response = match client.txn(txn(put)).await.map_err(from_client_error) {
         // A full etcd still deletes. No deputy can release without the key, so that dismisses it too.
         Err(error) if error.kind == CallErrorKind::NoSpace && record.deputy.is_none() => {
-            client.txn(txn(TxnOp::delete(own.as_str(), None))).await.map_err(|error| from_client_error(&error))?
+            client.txn(txn(TxnOp::delete(own.as_str(), None))).await.map_err(from_client_error)?
         }
         result => result?,
     };
-    let [lock, candidate] = lock_and_candidate(&response)?;
-    let (lock, candidate) = (lock.map(|kv| keys.lock_key(&kv)), candidate.map(|kv| keys.candidate_key(&kv)));
+    let (lock, candidate) = lock_and_candidate(keys, &response)?;
     Ok(Response { header: header(response.header())?, body: Body::Appointed { lock, candidate } })
 }
 
@@ -70,7 +69,7 @@ pub(crate) async fn check_release_permission(endpoint: &Endpoint, keys: &Electio
     let prefix = &keys.candidates_prefix();
     let ask = |session: Session| async move {
         let txn = Txn::new().or_else([TxnOp::delete(prefix.as_str(), None)]);
-        session.client().await?.txn(txn).await.map_err(|error| from_client_error(&error))
+        session.client().await?.txn(txn).await.map_err(from_client_error)
     };
     // The election's own calls report all other failures.
     if endpoint.call(ATTEMPT_TIMEOUT, ask).await.is_err_and(|error| error.kind == CallErrorKind::PermissionDenied) {

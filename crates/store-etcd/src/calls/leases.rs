@@ -14,10 +14,10 @@ pub(super) async fn grant(mut client: Client, keys: &ElectionKeys, lease: LeaseI
     match client.lease_grant(seconds, Some(LeaseGrantOptions::new().with_id(lease.0))).await {
         Ok(granted) => granted_answer(header(granted.header())?, granted.ttl()),
         Err(error) if is_lease_exists(&error) => {
-            let existing = client.lease_time_to_live(lease.0, None).await.map_err(|error| from_client_error(&error))?;
+            let existing = client.lease_time_to_live(lease.0, None).await.map_err(from_client_error)?;
             granted_answer(linearizable_header(&mut client, keys).await?, existing.granted_ttl())
         }
-        Err(error) => Err(from_client_error(&error)),
+        Err(error) => Err(from_client_error(error)),
     }
 }
 
@@ -35,7 +35,7 @@ fn granted_answer(header: Header, seconds: i64) -> CallResult {
 /// lease's time to live from local state.
 async fn linearizable_header(client: &mut Client, keys: &ElectionKeys) -> Result<Header, CallError> {
     let options = GetOptions::new().with_count_only();
-    let read = client.get(keys.lock(), Some(options)).await.map_err(|error| from_client_error(&error))?;
+    let read = client.get(keys.lock(), Some(options)).await.map_err(from_client_error)?;
     header(read.header())
 }
 
@@ -43,7 +43,7 @@ pub(super) async fn revoke(mut client: Client, keys: &ElectionKeys, lease: Lease
     let header = match client.lease_revoke(lease.0).await {
         Ok(response) => header(response.header())?,
         Err(error) => {
-            let error = from_client_error(&error);
+            let error = from_client_error(error);
             if error.kind != CallErrorKind::LeaseNotFound {
                 return Err(error);
             }

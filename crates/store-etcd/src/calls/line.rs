@@ -48,7 +48,7 @@ async fn put_candidate(
     let put = TxnOp::put(key, keys.candidate_value(record), Some(PutOptions::new().with_lease(lease.0)));
     let read = || TxnOp::get(key, None);
     let txn = Txn::new().when(guards).and_then([put, read()]).or_else([read()]);
-    client.txn(txn).await.map_err(|error| from_client_error(&error))
+    client.txn(txn).await.map_err(from_client_error)
 }
 
 /// The key that a transaction has read, after it has written or found it.

@@ -52,7 +52,7 @@ async fn dispatch(session: Session, keys: &ElectionKeys, request: &Request) -> C
         Call::Unregister { create_revision } => {
             let key = keys.my_candidate(request.queued);
             let txn = Txn::new().when([created_at(&key, *create_revision)]).and_then([TxnOp::delete(key, None)]);
-            gone(&client.txn(txn).await.map_err(|error| from_client_error(&error))?)
+            gone(&client.txn(txn).await.map_err(from_client_error)?)
         }
         Call::Claim { lease, record, guard } => claim(client, keys, *lease, record, *guard).await,
         Call::Move { from, to, ttl, keys: moved } => {

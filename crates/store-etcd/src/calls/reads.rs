@@ -10,13 +10,7 @@ use super::txn::{created_at, lock_and_candidate};
 use crate::confirm::ReadPath;
 use crate::error::{from_client_error, missing_in_response};
 use crate::held::HeldOps;
-use crate::keys::{ElectionKeys, header, parse_announcement};
-
-/// Selects this many of the oldest keys with a prefix.
-fn oldest(limit: usize) -> GetOptions {
-    let limit = i64::try_from(limit).expect("a small constant");
-    GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend).with_limit(limit)
-}
+use crate::keys::{ElectionKeys, header, oldest, parse_announcement};
 
 /// The reads of an observation. A transaction that only reads is linearizable in etcd.
 fn observation_reads(keys: &ElectionKeys, place: Option<&Place>) -> Vec<TxnOp> {
@@ -72,7 +66,7 @@ pub(crate) async fn observe(mut client: Client, keys: &ElectionKeys, place: Opti
 }
 
 pub(super) async fn read_successor(mut client: Client, keys: &ElectionKeys, token: Revision) -> CallResult {
-    let read = client.get(keys.announcement(), None).await.map_err(|error| from_client_error(&error))?;
+    let read = client.get(keys.announcement(), None).await.map_err(from_client_error)?;
     let announced = read.kvs().first().and_then(parse_announcement).filter(|(lock, _)| lock.create_revision == token);
     Ok(Response {
         header: header(read.header())?,
@@ -85,7 +79,7 @@ pub(super) async fn find(mut client: Client, keys: &ElectionKeys, only: Option<I
         Some(identity) => (keys.watch_key(&WatchTarget::Candidate(identity)), None),
         None => (keys.candidates_prefix(), Some(oldest(CANDIDATES_FOUND_MAX))),
     };
-    let read = client.get(key, options).await.map_err(|error| from_client_error(&error))?;
+    let read = client.get(key, options).await.map_err(from_client_error)?;
     let found = read.kvs().iter().map(|kv| keys.candidate_key(kv)).collect();
     Ok(Response { header: header(read.header())?, body: Body::Found(found) })
 }
@@ -102,10 +96,6 @@ pub(super) async fn read_own_keys(
     let (response, blockers) = keys.held.read_with(&mut client, &keys.blockers, txn).await?;
     keys.blockers.warn_of_restriction();
     keys.held.warn_if_unusable();
-    let [lock, candidate] = lock_and_candidate(&response)?;
-    let candidate = candidate.map(|kv| keys.candidate_key(&kv));
-    Ok(Response {
-        header: header(response.header())?,
-        body: Body::Confirmed { lock: lock.as_ref().map(|kv| keys.lock_key(kv)), candidate, blockers },
-    })
+    let (lock, candidate) = lock_and_candidate(keys, &response)?;
+    Ok(Response { header: header(response.header())?, body: Body::Confirmed { lock, candidate, blockers } })
 }

@@ -95,8 +95,7 @@ pub(super) async fn move_keys(
         Txn::new().when(conditions).and_then([writes, reads.clone()].concat()).or_else(reads)
     };
     let response = keys.held.write(&mut client, txn).await?;
-    let [lock, candidate] = lock_and_candidate(&response)?;
-    let (lock, candidate) = (lock.map(|kv| keys.lock_key(&kv)), candidate.map(|kv| keys.candidate_key(&kv)));
+    let (lock, candidate) = lock_and_candidate(keys, &response)?;
     Ok(Response { header: header(response.header())?, body: Body::Moved { lock, candidate } })
 }
 
@@ -119,13 +118,10 @@ pub(super) async fn resume(
             reads[1].clone(),
         ])
         .or_else(reads);
-    let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
-    let [lock, candidate] = lock_and_candidate(&response)?;
-    let candidate = candidate.filter(|_| response.succeeded()).map(|kv| keys.candidate_key(&kv));
-    Ok(Response {
-        header: header(response.header())?,
-        body: Body::Resumed { candidate, lock: lock.as_ref().map(|kv| keys.lock_key(kv)) },
-    })
+    let response = client.txn(txn).await.map_err(from_client_error)?;
+    let (lock, candidate) = lock_and_candidate(keys, &response)?;
+    let candidate = candidate.filter(|_| response.succeeded());
+    Ok(Response { header: header(response.header())?, body: Body::Resumed { candidate, lock } })
 }
 
 /// Writes the key `announced` if this candidate still holds the lock. In a switchover, the value names the successor.
@@ -150,7 +146,7 @@ pub(super) async fn announce(
             has_lease(keys.lock(), lease),
         ])
         .and_then(puts);
-    let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
+    let response = client.txn(txn).await.map_err(from_client_error)?;
     Ok(Response { header: header(response.header())?, body: Body::Announced })
 }
 
@@ -179,6 +175,6 @@ pub(super) async fn delete_lock(
 /// Writes the blocker that says that the terms of `epoch` could repeat, because the store was restored or wiped.
 pub(super) async fn mark_reset(mut client: Client, keys: &ElectionKeys, epoch: Epoch) -> CallResult {
     let txn = Txn::new().and_then([keys.blockers.put_reset_mark(epoch)]);
-    let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
+    let response = client.txn(txn).await.map_err(from_client_error)?;
     Ok(Response { header: header(response.header())?, body: Body::Marked })
 }

@@ -1,6 +1,6 @@
 //! The parts of transactions that several calls share.
 
-use bellwether_election::etcd::{Body, CallError, CallResult, Response};
+use bellwether_election::etcd::{Body, CallError, CallResult, CandidateKey, LockKey, Response};
 use bellwether_types::ids::{LeaseId, Revision};
 use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse, TxnResponse};
 
@@ -30,11 +30,14 @@ pub(super) fn reads(response: &TxnResponse) -> impl Iterator<Item = Option<etcd_
 }
 
 /// The results of the first two reads in a transaction, whatever it wrote.
-pub(super) fn lock_and_candidate(response: &TxnResponse) -> Result<[Option<etcd_client::KeyValue>; 2], CallError> {
+pub(super) fn lock_and_candidate(
+    keys: &ElectionKeys,
+    response: &TxnResponse,
+) -> Result<(Option<LockKey>, Option<CandidateKey>), CallError> {
     let mut reads = reads(response);
     let lock = reads.next().ok_or_else(|| missing_in_response("the lock key"))?;
     let candidate = reads.next().ok_or_else(|| missing_in_response("the candidate key"))?;
-    Ok([lock, candidate])
+    Ok((lock.map(|kv| keys.lock_key(&kv)), candidate.map(|kv| keys.candidate_key(&kv))))
 }
 
 /// The answer to a delete under conditions. If one does not hold, the key in question does not exist any more, which is

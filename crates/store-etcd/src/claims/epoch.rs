@@ -36,7 +36,7 @@ pub(super) async fn raise(link: &Session, lock: &LockKeyName, own: Epoch) -> Res
     if own == highest && own > noted {
         let unchanged = Compare::mod_revision(key.as_str(), CompareOp::Equal, last.map_or(0, KeyValue::mod_revision));
         let write = Txn::new().when([unchanged]).and_then([TxnOp::put(key.as_str(), epoch_json(own), None)]);
-        match client.clone().txn(write).await.map_err(|error| from_client_error(&error)) {
+        match client.clone().txn(write).await.map_err(from_client_error) {
             Err(error) if error.kind == CallErrorKind::PermissionDenied => {
                 let why = format!("etcd refuses; grant the etcd user read and write on {}", shell_word(&key));
                 return Ok(Err(Failure::Refused(why.into())));
@@ -63,7 +63,7 @@ async fn read_if_allowed(
     key: String,
     options: Option<GetOptions>,
 ) -> Result<Vec<KeyValue>, CallError> {
-    match client.get(key, options).await.map_err(|error| from_client_error(&error)) {
+    match client.get(key, options).await.map_err(from_client_error) {
         Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(Vec::new()),
         found => Ok(found?.take_kvs()),
     }

@@ -40,16 +40,12 @@ impl OtherLayout {
             let keys = ClaimKeys::new(&self.lock);
             let are_missing = [Space::Locks, Space::Members, Space::Shards]
                 .map(|it| Compare::version(keys.space(it), CompareOp::Equal, 0).with_prefix());
-            match client
-                .txn(Txn::new().when(are_missing).and_then(writes.clone()))
-                .await
-                .map_err(|error| from_client_error(&error))
-            {
+            match client.txn(Txn::new().when(are_missing).and_then(writes.clone())).await.map_err(from_client_error) {
                 Err(error) if error.kind == CallErrorKind::PermissionDenied => {}
                 done => return done.map(|done| if done.succeeded() { Ok(done) } else { Err(self.failure()) }),
             }
         }
-        let done = client.txn(Txn::new().and_then(writes)).await.map_err(|error| from_client_error(&error))?;
+        let done = client.txn(Txn::new().and_then(writes)).await.map_err(from_client_error)?;
         if self.denials.fetch_add(1, Ordering::Relaxed) == 0 {
             tracing::warn!(
                 "etcd's permissions hide the locks and shards of --lock {} from this process, so one could have a holder \

@@ -59,7 +59,7 @@ pub(super) async fn write(
             Err(failure) => return Ok(Err(failure)),
         }
     } else {
-        link.client().await?.txn(Txn::new().and_then(writes)).await.map_err(|error| from_client_error(&error))?
+        link.client().await?.txn(Txn::new().and_then(writes)).await.map_err(from_client_error)?
     };
     let at = header(done.header())?.revision;
     let mut nested = done.op_responses().into_iter();

@@ -79,7 +79,7 @@ impl Opening<'_> {
         match link.client().await?.lease_grant(seconds, Some(LeaseGrantOptions::new().with_id(self.id.0))).await {
             Ok(_) => Ok(Some(*self.granted_in.get_or_init(|| raft_term))),
             Err(error) if is_lease_exists(&error) => Ok(None),
-            Err(error) => Err(from_client_error(&error)),
+            Err(error) => Err(from_client_error(error)),
         }
     }
 
@@ -90,7 +90,7 @@ impl Opening<'_> {
         // The new session could not show a deletion that came just before its key.
         let has_former = self.former.map(|it| Compare::lease(self.keys.session(it), CompareOp::Equal, it.0));
         let write = Txn::new().when(Vec::from_iter(has_former)).and_then([put]);
-        let done = link.client().await?.txn(write).await.map_err(|error| from_client_error(&error))?;
+        let done = link.client().await?.txn(write).await.map_err(from_client_error)?;
         let at = header(done.header())?.revision;
         Ok(if done.succeeded() { Answer::Granted(version(self.id, at), raft_term) } else { Answer::NoSession })
     }
@@ -120,7 +120,7 @@ impl Opening<'_> {
 async fn sees_sessions(link: &Session, lock: &LockKeyName) -> Result<bool, CallError> {
     let options = GetOptions::new().with_prefix().with_count_only();
     let found = link.client().await?.get(ClaimKeys::new(lock).sessions, Some(options)).await;
-    match found.map_err(|error| from_client_error(&error)) {
+    match found.map_err(from_client_error) {
         Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(false),
         found => Ok(found?.count() > 0),
     }
@@ -152,6 +152,6 @@ async fn read_key(
 }
 
 pub(super) async fn end(link: &Session, id: SessionId) -> Result<Answer, CallError> {
-    link.client().await?.lease_revoke(id.0).await.map_err(|error| from_client_error(&error))?;
+    link.client().await?.lease_revoke(id.0).await.map_err(from_client_error)?;
     Ok(Answer::Deleted { was_wanted: false })
 }

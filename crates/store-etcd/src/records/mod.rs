@@ -12,7 +12,7 @@ use bellwether_types::ids::Revision;
 use bellwether_types::protections::Sabotage;
 use bellwether_types::records::{Lookup, Stored, Version};
 use bellwether_types::response_time::response_limit;
-use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
 
 use self::layouts::{LayoutCheck, check_layout};
 use super::cluster::Cluster;
@@ -55,16 +55,14 @@ impl Records for RecordKeys {
     }
 
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>> {
-        Box::pin(self.call(move |session| async move {
-            list(session.client().await?, &self.prefix).await.map_err(|error| from_client_error(&error))
-        }))
+        Box::pin(self.call(move |session| list(session, &self.prefix)))
     }
 
     fn names(&self) -> StoreCall<'_, Vec<JobName>> {
         Box::pin(self.call(move |session| async move {
             let options = first_keys(NAMES_LISTED_MAX).with_keys_only();
             let found = session.client().await?.get(self.prefix.as_str(), Some(options)).await;
-            let found = found.map_err(|error| from_client_error(&error))?;
+            let found = found.map_err(from_client_error)?;
             Ok(found.kvs().iter().filter_map(|kv| name_in(kv, &self.prefix)).collect())
         }))
     }
@@ -167,8 +165,9 @@ impl RecordKeys {
     }
 }
 
-pub(super) async fn list(mut client: Client, prefix: &str) -> Result<Vec<NamedRecord>, etcd_client::Error> {
-    let found = client.get(prefix, Some(first_keys(RECORDS_LISTED_MAX))).await?;
+pub(super) async fn list(session: Session, prefix: &str) -> Result<Vec<NamedRecord>, CallError> {
+    let mut client = session.client().await?;
+    let found = client.get(prefix, Some(first_keys(RECORDS_LISTED_MAX))).await.map_err(from_client_error)?;
     Ok(found.kvs().iter().filter_map(|kv| Some((name_in(kv, prefix)?, stored(kv)))).collect())
 }
 
