@@ -309,7 +309,7 @@ impl Labeller {
                 }
                 LabelPlan::Patch(_) if tries == TRIES_MAX => break,
                 LabelPlan::Patch(patch) => {
-                    let patching = self.pods.send_patch(&pod.name, patch).await?;
+                    let patching = self.pods.send_patch(ApiOperation::Patch, &pod.name, patch).await?;
                     let resource_version = pod.resource_version.clone();
                     self.pending_patch = Some(PendingPatch { role: update.role.clone(), resource_version, patching });
                     repaired |= self.await_pending_patch().await? && self.applied_role.is_some();

@@ -195,7 +195,7 @@ impl OtherPods {
                 }
                 LabelPlan::Patch(patch) => patch,
             };
-            let done = pods.send_patch(&pod.name, patch).await?.await;
+            let done = pods.send_patch(ApiOperation::Patch, &pod.name, patch).await?.await;
             match pods.finish_patch(Selection::Others, done).await {
                 Ok(now) if now.leads(pods.labels()) => pod = now,
                 Ok(_) => {

@@ -228,18 +228,7 @@ impl Pods {
 
     /// Prepares a merge patch. It is sent when the returned future is first polled. After that it may be applied even
     /// if nothing awaits the future any more. [`finish_patch`](Self::finish_patch) handles the result.
-    pub(super) async fn send_patch(&mut self, name: &str, patch: Value) -> Result<PatchFuture, ApiFault> {
-        self.prepare_patch(ApiOperation::Patch, name, patch).await
-    }
-
-    /// Sends a merge patch of this sidecar's pod that does not count as a patch of the role label.
-    pub(super) async fn patch_own(&mut self, operation: ApiOperation, patch: Value) -> Result<(), ApiFault> {
-        let name = self.own_name().to_owned();
-        let done = self.prepare_patch(operation, &name, patch).await?.await;
-        self.report_result(operation, Selection::Own, done).await.map(drop)
-    }
-
-    async fn prepare_patch(
+    pub(super) async fn send_patch(
         &mut self,
         operation: ApiOperation,
         name: &str,
@@ -257,6 +246,13 @@ impl Pods {
             with_timeout(operation, api.patch_metadata(&name, &params, &patch)).await
         };
         Ok(patching.boxed())
+    }
+
+    /// Sends a merge patch of this sidecar's pod that does not count as a patch of the role label.
+    pub(super) async fn patch_own(&mut self, operation: ApiOperation, patch: Value) -> Result<(), ApiFault> {
+        let name = self.own_name().to_owned();
+        let done = self.send_patch(operation, &name, patch).await?.await;
+        self.report_result(operation, Selection::Own, done).await.map(drop)
     }
 
     /// Handles the result of a patch. Returns the pod as it is afterwards.

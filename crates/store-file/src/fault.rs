@@ -49,7 +49,7 @@ impl FolderFault {
         Self { message: format!("--lock-dir: {why}"), may_pass: false }
     }
 
-    /// Another process has got in the way.
+    /// Another process has got in the way. A later try may succeed.
     pub(super) fn disturbed(folder: &Path) -> Self {
         Self { may_pass: true, ..Self::new(folder, "was changed or removed while it was in use") }
     }
@@ -102,11 +102,6 @@ impl From<FolderFault> for RecordError {
 pub(super) fn no_answer(folder: &Path, limit: Duration) -> StoreError {
     let why = format!("gave no answer within {}; check its disk", HumanDuration(limit));
     StoreError::Unavailable(FolderFault::new(folder, &why).message)
-}
-
-/// Another process has got in the way. A later try may succeed.
-pub(super) fn disturbed(folder: &Path) -> StoreError {
-    FolderFault::disturbed(folder).into()
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@ use bellwether_election::{Holder, RecordSpec};
 use bellwether_jobs::JobName;
 use bellwether_kubernetes_client::ATTEMPT_TIMEOUT;
 use bellwether_process::mutex::Mutex;
-use bellwether_process::timestamps::timestamp;
 use bellwether_store::{
     ConditionalWrite, NAMES_LISTED_MAX, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError,
 };
@@ -22,6 +21,7 @@ use serde_json::json;
 
 use super::api::Leases;
 use super::error::{LeaseError, LeaseUser};
+use super::object::time;
 use super::{LeaseConfig, lease_resource};
 
 /// The label with the record's name.
@@ -227,7 +227,6 @@ fn is_at(object: &DynamicObject, version: Option<&Version>) -> bool {
 
 /// Only for people who list Leases. This program reads only the annotation.
 fn spec(shown: &RecordSpec) -> serde_json::Value {
-    let time = |at: Option<_>| at.map(|at| format!("{:.6}", timestamp(at)));
     json!({
         "holderIdentity": shown.holder.as_ref().map_or("", Holder::as_str),
         "leaseDurationSeconds": shown.duration.map_or(1, |duration| duration.as_secs()),

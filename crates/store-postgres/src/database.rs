@@ -43,9 +43,9 @@ pub(super) struct Known {
 }
 
 impl Database {
-    pub(super) fn new(settings: Settings, election: ElectionName) -> Self {
+    pub(super) fn new(settings: Arc<Settings>, election: ElectionName) -> Self {
         Self {
-            settings: Arc::new(settings),
+            settings,
             election,
             is_only_read: false,
             is_dry_run: false,
@@ -55,19 +55,11 @@ impl Database {
     }
 
     pub(super) fn only_to_read(&self) -> Self {
-        let (settings, election) = (Arc::clone(&self.settings), self.election.clone());
-        Self {
-            settings,
-            election,
-            is_only_read: true,
-            is_dry_run: false,
-            rotation: Rotation::default(),
-            known: Mutex::default(),
-        }
+        Self { is_only_read: true, ..Self::new(Arc::clone(&self.settings), self.election.clone()) }
     }
 
     pub(super) fn for_dry_runs(&self) -> Self {
-        Self { is_only_read: false, is_dry_run: true, ..self.only_to_read() }
+        Self { is_dry_run: true, ..Self::new(Arc::clone(&self.settings), self.election.clone()) }
     }
 
     /// Puts the names of the user and the table into the message of a failure.

@@ -73,7 +73,7 @@ impl ConfiguredPostgres {
     fn new(election: ElectionName, settings: Settings) -> Self {
         let (place, scope, hosts) = (settings.place(), settings.scope(), settings.host_names());
         let address = LockAddress::Record { kind: RecordKind::Replicated, place, scope, hosts, folder: None };
-        let database = Arc::new(Database::new(settings, election.clone()));
+        let database = Arc::new(Database::new(Arc::new(settings), election.clone()));
         Self { description: StoreDescription { election, lock: "postgres", title: "PostgreSQL", address }, database }
     }
 }

@@ -30,7 +30,7 @@ use futures_util::future::BoxFuture;
 use self::own_claims::OwnClaims;
 use self::record_folders::{Fault, RecordFolders};
 use self::releases::Wanted;
-use super::fault::{FolderFault, disturbed, no_answer};
+use super::fault::{FolderFault, no_answer};
 use super::folder::Folder;
 use super::life;
 use super::location::Location;
@@ -104,7 +104,7 @@ impl ClaimAccess for FileClaims {
             let error = match tokio::time::timeout(timeout, ended).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(Fault::System(fault) | Fault::Foreign(fault))) => fault.into(),
-                Ok(Err(Fault::Disturbed)) => disturbed(folder),
+                Ok(Err(Fault::Disturbed)) => FolderFault::disturbed(folder).into(),
                 Err(_elapsed) => no_answer(folder, timeout),
             };
             Err(error.into())
