@@ -3,10 +3,11 @@
 use std::convert::Infallible;
 use std::future::{pending, poll_fn};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use axum::Extension;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::ids::Term;
 use bellwether_types::time::Instant;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
@@ -115,7 +116,7 @@ impl Connection {
     /// A listener with too many ordinary connections closes the one with the lowest value: idle connections first, and
     /// among equals the one with the oldest request. `None` if this connection is not an ordinary one.
     pub(super) fn closing_order(&self) -> Option<(bool, TimerInstant)> {
-        let progress = self.progress();
+        let progress = self.progress.lock();
         match progress.budget {
             Budget::Ordinary { .. } => Some((progress.open > 0, progress.last_request)),
             Budget::Push { .. } => None,
@@ -126,7 +127,7 @@ impl Connection {
     /// takes the guard, unless no release of the lock has to wait for the response.
     pub(super) fn begin(self: &Arc<Self>, needs_guard: bool) -> PendingResponse {
         let now = timer_now();
-        let mut progress = self.progress();
+        let mut progress = self.progress.lock();
         progress.phase = match progress.phase {
             // A request's time limit counts from its first byte. Requests that arrive together share the first one's.
             ConnectionPhase::Head { since } | ConnectionPhase::Response { since } => {
@@ -154,7 +155,7 @@ impl Connection {
     }
 
     fn deadline(&self) -> TimerInstant {
-        match self.progress().phase {
+        match self.progress.lock().phase {
             ConnectionPhase::Head { since } => since + self.limits.head,
             ConnectionPhase::Response { since } => since + self.limits.request,
             ConnectionPhase::Idle { since } => since + self.limits.idle,
@@ -164,11 +165,11 @@ impl Connection {
     }
 
     pub(super) fn take_event_stream(&self) -> Option<Box<Events>> {
-        self.progress().event_stream.take()
+        self.progress.lock().event_stream.take()
     }
 
     pub(super) fn bytes_arrived(&self, count: usize) {
-        match &mut self.progress().phase {
+        match &mut self.progress.lock().phase {
             phase @ ConnectionPhase::Idle { .. } => *phase = ConnectionPhase::Head { since: timer_now() },
             ConnectionPhase::Waiting { received, .. } => *received += count,
             ConnectionPhase::Head { .. } | ConnectionPhase::Response { .. } => {}
@@ -177,12 +178,12 @@ impl Connection {
 
     /// How many bytes the client has sent since its request began to wait. `None` if no request waits.
     pub(super) fn received_during_wait(&self) -> Option<usize> {
-        if let ConnectionPhase::Waiting { received, .. } = self.progress().phase { Some(received) } else { None }
+        if let ConnectionPhase::Waiting { received, .. } = self.progress.lock().phase { Some(received) } else { None }
     }
 
     /// Makes the waiting handler respond now. If the handler cannot do that, the error must close the connection.
     pub(super) fn interrupt_wait(&self) -> io::Result<()> {
-        let ConnectionPhase::Waiting { interrupt: Some(interrupt), .. } = &self.progress().phase else {
+        let ConnectionPhase::Waiting { interrupt: Some(interrupt), .. } = &self.progress.lock().phase else {
             return Err(io::Error::other("the client sent too much while its request waited"));
         };
         interrupt.notify_one();
@@ -193,7 +194,7 @@ impl Connection {
     /// sent. This happens if the process was paused after it computed the response, or if the client reads slowly. A
     /// leader waits for such a client only until the drain timeout, so another candidate may have the lock by now.
     pub(super) fn is_too_late_to_write(&self) -> bool {
-        let Some(term) = self.progress().leading_term else { return false };
+        let Some(term) = self.progress.lock().leading_term else { return false };
         let view = self.shared.view();
         let leads_it = view.lead.is_some_and(|lead| lead.term == term) && view.leads(self.shared.now());
         !leads_it
@@ -201,17 +202,17 @@ impl Connection {
 
     /// Sets the term in which the next write says that this candidate leads, or `None` if the write does not say so.
     pub(super) fn set_leading_term(&self, term: Option<Term>) {
-        self.progress().leading_term = term;
+        self.progress.lock().leading_term = term;
     }
 
     /// Whether this connection has a list to send, while a request for another one would have to wait.
     pub(super) fn delays_other_lists(&self) -> bool {
-        self.progress().unsent_list.is_some() && self.shared.lists.available_permits() == 0
+        self.progress.lock().unsent_list.is_some() && self.shared.lists.available_permits() == 0
     }
 
     /// Call this when hyper has written everything to the socket. Drops the guards of the responses that were sent.
     pub(super) fn flushed(&self) {
-        let mut progress = self.progress();
+        let mut progress = self.progress.lock();
         progress.unsent.clear();
         progress.has_unsent = false;
         if let Some(next) = progress.next_response.take() {
@@ -223,10 +224,6 @@ impl Connection {
                 progress.phase = ConnectionPhase::Idle { since: timer_now() };
             }
         }
-    }
-
-    fn progress(&self) -> MutexGuard<'_, ConnectionProgress> {
-        lock(&self.progress)
     }
 }
 
@@ -246,7 +243,7 @@ impl PendingResponse {
     /// responses that have no body.
     pub(super) fn wait_for_earlier_responses(&self) -> impl Future<Output = ()> {
         poll_fn(|cx| {
-            let mut progress = self.connection.progress();
+            let mut progress = self.connection.progress.lock();
             if !progress.has_unsent {
                 return Poll::Ready(());
             }
@@ -257,17 +254,17 @@ impl PendingResponse {
 
     /// Keeps the permit of a list until hyper has taken the whole response. Call this just before returning the response.
     pub(super) fn hold_until_sent(&self, list: OwnedSemaphorePermit) {
-        self.connection.progress().unsent_list = Some(list);
+        self.connection.progress.lock().unsent_list = Some(list);
     }
 
     /// Records that the response says that this candidate leads `term`, and that clients may rely on it until `expiry`.
     /// The response is not sent if the candidate stops leading that term. Call this before returning the response.
     pub(super) fn record_leading(&self, expiry: Instant, term: Term) {
-        if let Some(guard) = &*lock(&self.guard) {
+        if let Some(guard) = &*self.guard.lock() {
             guard.record_expiry(expiry);
         }
         // If several responses are unsent, the first one has the oldest term.
-        self.connection.progress().leading_term.get_or_insert(term);
+        self.connection.progress.lock().leading_term.get_or_insert(term);
     }
 
     /// Awaits `event`, which may take minutes and must limit its own time. Read the view only after this call, because
@@ -277,7 +274,7 @@ impl PendingResponse {
     /// connection. The handler is dropped if the client hangs up, or sends too much (see [`Self::interrupted`]).
     pub(super) async fn wait<T>(&self, slot: PushSlot, event: impl Future<Output = T>) -> T {
         let had_guard = self.leave_ordinary_connections(slot).await;
-        self.connection.progress().phase = ConnectionPhase::Waiting { received: 0, interrupt: None };
+        self.connection.progress.lock().phase = ConnectionPhase::Waiting { received: 0, interrupt: None };
         let output = event.await;
         self.end_wait(had_guard);
         output
@@ -287,16 +284,16 @@ impl PendingResponse {
     async fn leave_ordinary_connections(&self, slot: PushSlot) -> bool {
         // An unsent response needs its time limit, and the check of its term before each write.
         self.wait_for_earlier_responses().await;
-        let mut progress = self.connection.progress();
+        let mut progress = self.connection.progress.lock();
         progress.leading_term = None;
         progress.budget = Budget::Push { _slot: slot };
-        lock(&self.guard).take().is_some()
+        self.guard.lock().take().is_some()
     }
 
     fn end_wait(&self, needs_guard: bool) {
         let Connection { shared, limits, ordinary_connections, .. } = &*self.connection;
-        *lock(&self.guard) = needs_guard.then(|| shared.valid_responses().guard());
-        let (now, mut progress) = (timer_now(), self.connection.progress());
+        *self.guard.lock() = needs_guard.then(|| shared.valid_responses().guard());
+        let (now, mut progress) = (timer_now(), self.connection.progress.lock());
         progress.phase = ConnectionPhase::Response { since: now };
         progress.last_request = now;
         if ordinary_connections.count() < limits.connections {
@@ -306,14 +303,14 @@ impl PendingResponse {
 
     /// Whether the connection must close after this response, because its listener had no room for it after a wait.
     pub(super) fn must_close(&self) -> bool {
-        matches!(self.connection.progress().budget, Budget::Push { .. })
+        matches!(self.connection.progress.lock().budget, Budget::Push { .. })
     }
 
     /// Completes when the client has sent so much during [`Self::wait`] that a hang-up could no longer be noticed. A
     /// handler that awaits this must then respond. For any other handler, the connection is closed.
     pub(super) async fn interrupted(&self) {
         let notify = Arc::new(Notify::new());
-        if let ConnectionPhase::Waiting { interrupt, .. } = &mut self.connection.progress().phase {
+        if let ConnectionPhase::Waiting { interrupt, .. } = &mut self.connection.progress.lock().phase {
             *interrupt = Some(Arc::clone(&notify));
         }
         notify.notified().await;
@@ -322,18 +319,18 @@ impl PendingResponse {
     /// Lets `events` take the socket over. The calling handler is then dropped together with hyper's state.
     pub(super) async fn stream_events(&self, slot: PushSlot, events: Box<Events>) -> Infallible {
         self.leave_ordinary_connections(slot).await;
-        self.connection.progress().event_stream = Some(events);
+        self.connection.progress.lock().event_stream = Some(events);
         pending().await
     }
 }
 
 impl Drop for PendingResponse {
     fn drop(&mut self) {
-        let mut progress = self.connection.progress();
+        let mut progress = self.connection.progress.lock();
         progress.open -= 1;
         progress.unsent_list = None;
         progress.has_unsent = true;
-        progress.unsent.extend(lock(&self.guard).take());
+        progress.unsent.extend(self.guard.lock().take());
     }
 }
 
@@ -344,11 +341,6 @@ pub(super) fn record_validity(pending: &PendingResponse, leading: Option<Leading
     if let Some(leading) = leading {
         pending.record_leading(leading.expiry, leading.term);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No critical section can fail half-way, so the state is consistent even if the mutex is poisoned.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[expect(

@@ -4,9 +4,10 @@
 //! one, because a client counts its time from its own sending. It waits for that result and then needs only one more call.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use bellwether_jobs::{JOBS_MAX, JobName, RunId};
+use bellwether_process::mutex::Mutex;
 use bellwether_store::StoreError;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -32,7 +33,7 @@ pub(super) struct Start {
 
 impl JobRequests {
     pub(super) fn start(&self, job: &JobName, run: RunId) -> Arc<Start> {
-        let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut starts = self.starts.lock();
         // A search at each request would cost a crowd more than its calls do.
         if starts.len() >= 2 * TASKS_MAX {
             starts.retain(|_, start| start.strong_count() > 0);
@@ -61,7 +62,7 @@ impl JobRequests {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> Result<(), StoreError> {
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
         if tasks.len() >= TASKS_MAX {
             return Err(StoreError::Unavailable(format!("{TASKS_MAX} requests about jobs already wait for it")));

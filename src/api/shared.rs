@@ -1,10 +1,11 @@
 //! The state that all HTTP handlers share, including the election's published view.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bellwether_election::{Event, NotLeading, View};
+use bellwether_process::mutex::Mutex;
 use bellwether_proxy::ReleaseHold;
 use bellwether_types::owner::Owner;
 use bellwether_types::time::{ClockReading, Instant};
@@ -223,8 +224,7 @@ impl Shared {
         snapshot: &ViewSnapshot<'_>,
         may_act: bool,
     ) -> Arc<CachedResponse> {
-        // The cached response is replaced in one step, so it is complete even if the mutex is poisoned.
-        let mut last = self.cached_responses[usize::from(may_act)].lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.cached_responses[usize::from(may_act)].lock();
         match &*last {
             Some(cached) if cached.matches(view, snapshot) => Arc::clone(cached),
             Some(_) | None => Arc::clone(last.insert(Arc::new(CachedResponse::render(view, snapshot, may_act)))),

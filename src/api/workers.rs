@@ -1,8 +1,9 @@
 //! Tells the election whether this replica has a worker. The requests of owners show that.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bellwether_election::workers::{WorkerReport, Workers};
+use bellwether_process::mutex::Mutex;
 use bellwether_types::owner::Owner;
 use bellwether_types::time::Instant;
 use futures_util::future::OptionFuture;
@@ -43,7 +44,7 @@ impl SharedWorkers {
     }
 
     pub(super) fn update(&self, change: impl FnOnce(&mut Workers, Instant)) {
-        let (now, mut state) = ((self.clock)().boot, self.state());
+        let (now, mut state) = ((self.clock)().boot, self.state.lock());
         change(&mut state.workers, now);
         let deadline = state.look(now);
         if state.is_new || deadline.is_some_and(|at| state.timer.is_none_or(|timer| at < timer)) {
@@ -56,7 +57,7 @@ impl SharedWorkers {
         loop {
             let now = (self.clock)().boot;
             let timer = {
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 state.timer = state.look(now);
                 if std::mem::take(&mut state.is_new) {
                     return state.report;
@@ -68,11 +69,6 @@ impl SharedWorkers {
                 Some(()) = OptionFuture::from(timer.map(|at| tokio::time::sleep(at.since(now)))) => {}
             }
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // A wrong report costs a handover at most.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,9 +5,10 @@
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bellwether_process::input::redacted_program;
+use bellwether_process::mutex::Mutex;
 use bellwether_supervisor::SHELL;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
@@ -89,7 +90,7 @@ impl ProcessGroup {
     fn wait(&self) -> io::Result<WaitStatus> {
         // Until the command is reaped, no other group gets its number. So the group can be killed by this number.
         let ended = retry(|| waitid(Id::Pid(self.leader), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT));
-        let mut over = self.over.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut over = self.over.lock();
         if !*over {
             // The command itself is dead, but still in the group.
             killpg(self.leader, Signal::SIGKILL).ok();
@@ -103,7 +104,7 @@ impl ProcessGroup {
     }
 
     fn kill(&self) {
-        let over = self.over.lock().unwrap_or_else(PoisonError::into_inner);
+        let over = self.over.lock();
         if !*over {
             // This fails only if no process is left.
             killpg(self.leader, Signal::SIGKILL).ok();

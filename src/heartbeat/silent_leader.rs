@@ -1,11 +1,12 @@
 //! Whether the leader's process may have ended although the lock still names it. Another pod can get its address, so the
 //! leader port must not connect there.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_election::Peer;
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_types::ids::Revision;
 use bellwether_types::time::Instant;
 
@@ -31,15 +32,15 @@ impl SilentLeader {
     /// Whether the leader of the term with this token is silent.
     #[must_use]
     pub fn has_token(&self, token: Revision) -> bool {
-        self.term().is_some_and(|(silent, until)| silent == token && clock::now().boot < until)
+        self.term.lock().is_some_and(|(silent, until)| silent == token && clock::now().boot < until)
     }
 
     pub(super) fn on_answer(&self, token: Revision) {
-        self.term().take_if(|(silent, _)| *silent == token);
+        self.term.lock().take_if(|(silent, _)| *silent == token);
     }
 
     pub(super) fn on_break(&self, token: Revision) {
-        *self.term() = Some((token, clock::now().boot.after(self.lease_ttl)));
+        *self.term.lock() = Some((token, clock::now().boot.after(self.lease_ttl)));
     }
 
     /// A leader also hangs up on a deputy that it dismisses, and the standby waits up to seconds before it calls again.
@@ -48,9 +49,5 @@ impl SilentLeader {
         if let PortState::Responds | PortState::Idle = probe(peer).await {
             self.on_answer(token);
         }
-    }
-
-    fn term(&self) -> MutexGuard<'_, Option<(Revision, Instant)>> {
-        self.term.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -8,7 +8,6 @@ pub mod schedule;
 mod turns;
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bellwether_election::{Holder, RecordSpec};
@@ -17,6 +16,7 @@ use bellwether_jobs::{
     RefusalReason, RunId, RunState, StartDecision, StartRequest, TRIES_MAX,
 };
 use bellwether_process::clock;
+use bellwether_process::mutex::Mutex;
 use bellwether_store::formats::job::{UnreadableJob, read_record, record_json};
 use bellwether_store::{ConditionalWrite, NamedRecord, Records, Store, StoreError, WritePurpose};
 use bellwether_types::ids::Identity;
@@ -134,13 +134,13 @@ pub struct Asker<'a> {
 impl Asker<'_> {
     /// The client gets this answer.
     pub fn gets(self, answer: &StartAnswer) {
-        self.jobs.memory().note_told(self.job, answer.answer);
+        self.jobs.memory.lock().note_told(self.job, answer.answer);
     }
 }
 
 impl Drop for Asker<'_> {
     fn drop(&mut self) {
-        self.jobs.memory().client_left(self.job, self.run);
+        self.jobs.memory.lock().client_left(self.job, self.run);
     }
 }
 
@@ -172,7 +172,7 @@ impl Jobs {
     /// Each client of [`Self::ask`] needs one from before its request until it has the answer.
     #[must_use]
     pub fn asker<'a>(&'a self, job: &'a JobName, run: RunId) -> Asker<'a> {
-        self.memory().client_waits(job, run);
+        self.memory.lock().client_waits(job, run);
         Asker { jobs: self, job, run }
     }
 
@@ -216,7 +216,7 @@ impl Jobs {
             warn!(%job, report, warning = answer.warning, "a scheduled job needs attention");
             answer.report = Some(report);
         }
-        let other_command = answer.other_command_warning(self.memory().identity());
+        let other_command = answer.other_command_warning(self.memory.lock().identity());
         for warning in other_command.into_iter().chain(answer.late_warning(job, now)) {
             // A start that watches the run asks many times.
             if answer.ask_again_in().is_none() {
@@ -248,7 +248,7 @@ impl Jobs {
     /// When the store does not answer.
     pub async fn forget(&self, job: &JobName) -> Result<bool, JobError> {
         let _turn = turn_in_time(&self.starts).await?;
-        self.memory().forget(job);
+        self.memory.lock().forget(job);
         self.noting_silence(async {
             let mut first_run = None;
             for _ in 0..TRIES_MAX {
@@ -259,7 +259,7 @@ impl Jobs {
                     return Err(JobError::JustChanged);
                 }
                 if self.records.delete(job, &version).await? {
-                    lock(&self.known).note_response(job, clock::now().boot);
+                    self.known.lock().note_response(job, clock::now().boot);
                     return Ok(true);
                 }
             }
@@ -275,7 +275,7 @@ impl Jobs {
     /// # Errors
     /// When the store does not answer.
     pub async fn list(&self) -> Result<Vec<(JobName, JobRecord)>, JobError> {
-        if self.records.need_rights_of_their_own() && self.memory().is_empty() {
+        if self.records.need_rights_of_their_own() && self.memory.lock().is_empty() {
             return Ok(Vec::new());
         }
         self.noting_silence(async { Ok(readable(self.records.list().await?)) }).await
@@ -300,7 +300,7 @@ impl Jobs {
             Ok(_turn) => Box::pin(self.noting_silence(self.carry_out(job, &mut request, clients, arrived))).await,
             Err(error) => Err(error),
         };
-        let ended = ended.inspect_err(|error| request.on_failure(&mut self.memory(), !error.is_final()))?;
+        let ended = ended.inspect_err(|error| request.on_failure(&mut self.memory.lock(), !error.is_final()))?;
         ended.map_err(|stop| match stop {
             JobObstacle::MayNotBegin => JobError::MayNotBegin(obstacle.to_owned()),
             JobObstacle::TooManyJobs => JobError::TooManyJobs(job.clone()),
@@ -313,7 +313,7 @@ impl Jobs {
         match task {
             // An end is written even if its client has given up, or the run would count as lost.
             JobTask::End { .. } => self.ends.take().await.ok_or(JobError::NoTurn),
-            JobTask::Start { ask, .. } if ask.taken_by.is_some() || lock(&self.claimed).get(job) == Some(&ask.run) => {
+            JobTask::Start { ask, .. } if ask.taken_by.is_some() || self.claimed.lock().get(job) == Some(&ask.run) => {
                 turn_in_time(&self.renewals).await
             }
             // A further run could not be renewed.
@@ -328,21 +328,21 @@ impl Jobs {
         let now = clock::now().boot;
         let is_recent = last.as_ref().is_some_and(|(sent, result)| result.is_ok() && now.since(*sent) < NAMES_AGE_MAX);
         // A refusal is final, so it never rests on a list that is older than its request.
-        if is_recent && self.starts.has_queue() && lock(&self.known).admit(job, now) {
+        if is_recent && self.starts.has_queue() && self.known.lock().admit(job, now) {
             return Ok(true);
         }
         if let Some((_, result)) = last.as_ref().filter(|(sent, _)| *sent > arrived) {
             result.clone()?;
         } else {
             let sent = clock::now().boot;
-            let result = self.records.names().await.map(|names| lock(&self.known).note_list(names, sent));
+            let result = self.records.names().await.map(|names| self.known.lock().note_list(names, sent));
             last.insert((sent, result)).1.clone()?;
         }
-        Ok(lock(&self.known).admit(job, clock::now().boot))
+        Ok(self.known.lock().admit(job, clock::now().boot))
     }
 
     fn note_claim(&self, job: &JobName, run: RunId) {
-        let mut claimed = lock(&self.claimed);
+        let mut claimed = self.claimed.lock();
         // There can be more only if jobs were removed.
         if claimed.insert(job.clone(), run).is_none() && claimed.len() > JOBS_MAX {
             claimed.pop_first();
@@ -356,7 +356,7 @@ impl Jobs {
         clients: Option<&WaitingClients>,
         arrived: Instant,
     ) -> Result<Result<Option<Box<bellwether_jobs::JobAnswer>>, JobObstacle>, JobError> {
-        let mut step = request.first_step(&mut self.memory(), clock::now());
+        let mut step = request.first_step(&mut self.memory.lock(), clock::now());
         let mut read_time = Duration::ZERO;
         loop {
             step = match step {
@@ -368,18 +368,18 @@ impl Jobs {
                         read_record(&content).map(|content| Stored { version, content })
                     };
                     let found = Lookup { server, stored: stored.map(parse).transpose()? };
-                    request.on_read(&mut self.memory(), found, clock::now())
+                    request.on_read(&mut self.memory.lock(), found, clock::now())
                 }
                 JobStep::Count => {
                     let jobs = if self.admit(job, arrived).await? { 0 } else { JOBS_MAX };
-                    request.on_count(&mut self.memory(), jobs)
+                    request.on_count(&mut self.memory.lock(), jobs)
                 }
                 JobStep::Write(write) => {
                     let JobWrite { unchanged, record, begins_run } = *write;
                     if let Some(clients) = clients.filter(|_| begins_run)
                         && !clients.can_learn_of_run(job, read_time).await
                     {
-                        request.on_failure(&mut self.memory(), false);
+                        request.on_failure(&mut self.memory.lock(), false);
                         return Err(JobError::MayNotBegin("its store is too slow".into()));
                     }
                     let purpose = if begins_run { self.claim } else { WritePurpose::Update };
@@ -391,8 +391,8 @@ impl Jobs {
                         self.note_claim(job, record.run);
                     }
                     let version = version?;
-                    lock(&self.known).note_response(job, clock::now().boot);
-                    request.on_written(&mut self.memory(), version, clock::now())
+                    self.known.lock().note_response(job, clock::now().boot);
+                    request.on_written(&mut self.memory.lock(), version, clock::now())
                 }
                 JobStep::Done(answer) => return Ok(Ok(answer)),
                 JobStep::Stop(obstacle) => return Ok(Err(obstacle)),
@@ -406,41 +406,31 @@ impl Jobs {
         usual: &Mutex<ResponseTime>,
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
-        let usual = || lock(usual);
-        let (sent, overdue_after) = (clock::now().boot, usual().expected_max().max(OVERDUE_AFTER));
+        let (sent, overdue_after) = (clock::now().boot, usual.lock().expected_max().max(OVERDUE_AFTER));
         let mut call = std::pin::pin!(call);
         let result = if let Ok(result) = tokio::time::timeout(overdue_after, &mut call).await {
             result
         } else {
             // Another request may get its response first, and the waits after an outage count from its end.
-            self.memory().note_overdue(job, clock::now());
+            self.memory.lock().note_overdue(job, clock::now());
             let result = call.await;
-            self.memory().note_overdue(job, clock::now());
+            self.memory.lock().note_overdue(job, clock::now());
             result
         };
-        result.inspect(|_| usual().note(clock::now().boot.since(sent)))
+        result.inspect(|_| usual.lock().note(clock::now().boot.since(sent)))
     }
 
     async fn noting_silence<T>(&self, calls: impl Future<Output = Result<T, JobError>>) -> Result<T, JobError> {
         let result = calls.await;
         if let Err(JobError::Store(StoreError::Unavailable(_))) = result {
-            self.memory().note_silence(clock::now());
+            self.memory.lock().note_silence(clock::now());
         }
         result
-    }
-
-    fn memory(&self) -> MutexGuard<'_, JobMemory> {
-        lock(&self.memory)
     }
 }
 
 async fn turn_in_time(turns: &Turns) -> Result<Turn, JobError> {
     tokio::time::timeout(TURN_WAIT_MAX, turns.take()).await.ok().flatten().ok_or(JobError::NoTurn)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Each change is a single assignment, so a panic leaves nothing half done.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The records that can be read as jobs, sorted by name.

@@ -4,9 +4,10 @@
 //! arrival, a long queue would serve only requests whose clients no longer wait for the response.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bellwether_jobs::JOBS_MAX;
+use bellwether_process::mutex::Mutex;
 use tokio::sync::oneshot;
 
 /// One request for each job. A further request displaces the oldest, so one kind of request leaves room for the others.
@@ -34,14 +35,14 @@ impl Turns {
 
     /// Whether any request waits for a turn.
     pub(super) fn has_queue(&self) -> bool {
-        !lock(&self.0).waiting.is_empty()
+        !self.0.lock().waiting.is_empty()
     }
 
     /// Waits for a turn. `None`: newer requests have displaced this one.
     pub(super) async fn take(&self) -> Option<Turn> {
         let (sender, turn) = oneshot::channel();
         {
-            let mut queue = lock(&self.0);
+            let mut queue = self.0.lock();
             if queue.free > 0 {
                 queue.free -= 1;
                 return Some(Turn(Some(Arc::clone(&self.0))));
@@ -63,7 +64,7 @@ impl Turns {
 impl Drop for Turn {
     fn drop(&mut self) {
         let Some(shared) = self.0.take() else { return };
-        let mut queue = lock(&shared);
+        let mut queue = shared.lock();
         while let Some(next) = queue.waiting.pop_back() {
             match next.send(Self(Some(Arc::clone(&shared)))) {
                 Ok(()) => return,
@@ -73,10 +74,6 @@ impl Drop for Turn {
         }
         queue.free += 1;
     }
-}
-
-fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
-    queue.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -99,6 +96,6 @@ mod tests {
         let turn = waiting.pop().and_then(|request| request.now_or_never()?).expect("the newest has the turn");
         assert!(waiting.iter_mut().all(|request| request.now_or_never().is_none()));
         drop((waiting, turn));
-        assert_eq!(lock(&turns.0).free, 1);
+        assert_eq!(turns.0.lock().free, 1);
     }
 }

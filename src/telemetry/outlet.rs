@@ -3,10 +3,11 @@
 
 use std::io::{self, IsTerminal as _, Write};
 use std::os::fd::{AsFd as _, BorrowedFd};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Condvar;
 use std::time::Duration;
 use std::{mem, thread};
 
+use bellwether_process::mutex::Mutex;
 use bellwether_process::signals::block_sigcont;
 use nix::errno::Errno;
 use nix::libc::PIPE_BUF;
@@ -51,13 +52,9 @@ impl Outlet {
         Self { stream, backlog: Mutex::new(backlog), emptied: Condvar::new() }
     }
 
-    fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Writes whole lines now, or later if the reader is behind.
     pub fn send(&'static self, lines: &[u8]) {
-        let mut backlog = self.backlog();
+        let mut backlog = self.backlog.lock();
         // A terminal is ready while it has any room, so a write to it can still block.
         let rest = if backlog.has_thread || self.is_terminal() {
             lines
@@ -93,7 +90,7 @@ impl Outlet {
     fn write_backlog(&self) {
         block_sigcont();
         loop {
-            let mut backlog = self.backlog();
+            let mut backlog = self.backlog.lock();
             let (text, lines) = (mem::take(&mut backlog.text), mem::take(&mut backlog.dropped_lines));
             if text.is_empty() {
                 backlog.has_thread = false;
@@ -111,7 +108,7 @@ impl Outlet {
     }
 
     fn wait_until_written(&self) {
-        drop(self.emptied.wait_timeout_while(self.backlog(), LAST_LINES_WAIT, |backlog| backlog.has_thread));
+        drop(self.emptied.wait_timeout_while(self.backlog.lock(), LAST_LINES_WAIT, |backlog| backlog.has_thread));
     }
 }
 

@@ -1,4 +1,4 @@
-//! A mutex that ignores poisoning, because a panic ends the process anyway. `std::sync::nonpoison` is not stable yet.
+//! A mutex that ignores poisoning, because a panic ends the process anyway.
 
 use std::sync::{self, MutexGuard, PoisonError};
 

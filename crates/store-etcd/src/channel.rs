@@ -41,7 +41,6 @@ pub(super) struct Channel {
     state: Mutex<State>,
 }
 
-/// The fields do not depend on each other, so a panic leaves no partial change.
 #[derive(Default)]
 struct State {
     in_use: Option<Arc<Connection>>,

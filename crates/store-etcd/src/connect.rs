@@ -159,11 +159,10 @@ impl Dialler {
 
     /// A name can stand for several members, and there is a reason why the last one is being left.
     pub(super) async fn connect_to_next_address(&self) -> Result<resolver::Stream, CallError> {
-        let last_peer = || self.last_peer.lock();
-        let after = *last_peer();
+        let after = *self.last_peer.lock();
         let tcp =
             resolver::connect(&self.host, self.port, after).await.map_err(|error| from_transport_error(&error))?;
-        *last_peer() = Some(tcp.peer());
+        *self.last_peer.lock() = Some(tcp.peer());
         Ok(tcp)
     }
 

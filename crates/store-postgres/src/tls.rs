@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bellwether_net::crypto;
 use bellwether_net::pem::{PairFault, certified_key, read_certificates, read_key, root_store};
 use bellwether_process::files::FileFault;
 use bellwether_process::input::{Faults, Setting, printable, redacted_path};
+use bellwether_process::mutex::Mutex;
 use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -140,7 +141,7 @@ impl TlsSettings {
 
     /// Logs that `sslmode=prefer` has fallen back to plain text, once until the host has TLS again.
     pub(super) fn report(&self, host: &Host, outcome: Outcome<'_>) {
-        let mut fallen_back = self.fallen_back.lock().expect("no holder of the lock panics");
+        let mut fallen_back = self.fallen_back.lock();
         let cause = match outcome {
             Outcome::Encrypted => {
                 fallen_back.remove(&host.to_string());
@@ -163,7 +164,7 @@ impl TlsSettings {
 
     /// The warning that [`report`](Self::report) has for the last connection to this host.
     pub(super) fn warning(&self, host: &Host) -> Option<String> {
-        let fallen_back = self.fallen_back.lock().expect("no holder of the lock panics");
+        let fallen_back = self.fallen_back.lock();
         Some(format!("{PLAIN}: {}", fallen_back.get(&host.to_string())?.as_ref()?))
     }
 

@@ -18,11 +18,12 @@
 //! complete between that check and the extension.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_election::Recovery;
 use bellwether_election::owners::ActingOwner;
+use bellwether_process::mutex::Mutex;
 use bellwether_proxy::ReleaseHold;
 use bellwether_types::owner::Owner;
 use bellwether_types::time::Instant;
@@ -132,7 +133,7 @@ impl ValidResponses {
     /// Registers a response in progress. Call this before reading the view, and drop the guard after the write.
     #[must_use]
     pub fn guard(self: &Arc<Self>) -> ResponseGuard {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let generation = state.generation;
         match state.in_flight.back_mut() {
             Some((last, count)) if *last == generation => *count += 1,
@@ -152,19 +153,19 @@ impl ValidResponses {
             // Register for the notification first, so that a guard that is dropped right after the check is not missed.
             let mut guard_dropped = std::pin::pin!(self.guard_dropped.notified());
             guard_dropped.as_mut().enable();
-            if !self.state().has_in_flight_before(before) {
+            if !self.state.lock().has_in_flight_before(before) {
                 break;
             }
             guard_dropped.await;
         }
-        let holds_end = self.state().start_release_hold_timer(called_at);
+        let holds_end = self.state.lock().start_release_hold_timer(called_at);
         tokio::select! {
             biased;
             () = self.holds.closed() => {}
             () = self.sleep_until(holds_end) => {}
         }
         self.await_owner().await;
-        let Some(last_expiry) = self.state().last_expiry else { return };
+        let Some(last_expiry) = self.state.lock().last_expiry else { return };
         self.sleep_until(last_expiry).await;
     }
 
@@ -207,14 +208,9 @@ impl ValidResponses {
     }
 
     fn next_generation(&self) -> u64 {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.generation += 1;
         state.generation
-    }
-
-    fn state(&self) -> MutexGuard<'_, ResponseState> {
-        // Every critical section keeps the state consistent at each step, even if the mutex is poisoned.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -258,20 +254,20 @@ pub struct ResponseGuard {
 impl ResponseGuard {
     /// Records that clients may rely on this guard's response until `end`.
     pub fn record_expiry(&self, end: Instant) {
-        let mut state = self.responses.state();
+        let mut state = self.responses.state.lock();
         state.last_expiry = state.last_expiry.max(Some(end));
     }
 
     /// Delays a release of the lock until the returned hold is dropped, but by `limit` at most.
     pub(super) fn hold(&self, limit: Duration) -> ReleaseHold {
-        self.responses.state().hold_limit = ReleaseHoldLimit::NotStarted(limit);
+        self.responses.state.lock().hold_limit = ReleaseHoldLimit::NotStarted(limit);
         ReleaseHold::new(&self.responses.holds)
     }
 }
 
 impl Drop for ResponseGuard {
     fn drop(&mut self) {
-        if self.responses.state().release_guard(self.generation) {
+        if self.responses.state.lock().release_guard(self.generation) {
             self.responses.guard_dropped.notify_waiters();
         }
     }

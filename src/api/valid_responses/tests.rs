@@ -114,7 +114,7 @@ fn generations_without_guards_are_removed() {
         drop(responses.guard());
         assert!(responses.all_expired().now_or_never().is_some());
     }
-    assert!(responses.state().in_flight.is_empty());
+    assert!(responses.state.lock().in_flight.is_empty());
 }
 
 #[tokio::test]

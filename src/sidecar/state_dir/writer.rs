@@ -13,10 +13,11 @@
 //! the disk stalls then, the sidecar stalls too, but it does not lead any more.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bellwether_process::mutex::Mutex;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 use tracing::{debug, warn};
@@ -63,7 +64,7 @@ impl StateFile {
     }
 
     fn carry_out(&self, order: &WriteOrder) -> io::Result<()> {
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = self.changing.lock();
         if order.removals == self.removals() { self.folder.write(STATE_FILE, &order.saved.to_bytes()) } else { Ok(()) }
     }
 
@@ -72,7 +73,7 @@ impl StateFile {
     }
 
     fn forget(&self) -> io::Result<()> {
-        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _changing = self.changing.lock();
         self.removals.fetch_add(1, Ordering::SeqCst);
         self.folder.remove()
     }
@@ -216,7 +217,7 @@ mod tests {
         let writer = StateWriter::start(Arc::new(OpenFolder::open(place.path()).expect("the folder is writable")));
         let file = Arc::clone(&writer.file);
         // This simulates a thread that writes to a disk that stalls.
-        let stalled = file.changing.lock().expect("no thread panics while it holds the mutex");
+        let stalled = file.changing.lock();
         let (done, ordered) = std::sync::mpsc::channel();
         let ordering = std::thread::spawn(move || {
             writer.write(saved());
