@@ -45,8 +45,10 @@ pub struct PortMetrics {
     connections: Vec<IntCounter>,
     /// In the order of [`RequestResult`].
     requests: Vec<IntCounter>,
-    cut: IntCounter,
-    open: IntGauge,
+    /// The connections that were closed because their leader did not lead any more.
+    pub(super) cut: IntCounter,
+    /// The connections and streams that count against the limit.
+    pub(super) open: IntGauge,
     wait: Histogram,
 }
 
@@ -77,16 +79,6 @@ impl PortMetrics {
     /// Counts a request.
     pub(super) fn count_request(&self, result: RequestResult) {
         self.requests[result as usize].inc();
-    }
-
-    /// The counter of the connections that were closed because their leader did not lead any more.
-    pub(super) fn cut_counter(&self) -> IntCounter {
-        self.cut.clone()
-    }
-
-    /// The gauge of the connections and streams that count against the limit.
-    pub(super) fn open_gauge(&self) -> IntGauge {
-        self.open.clone()
     }
 
     /// Records how long a connection waited until it was passed on.

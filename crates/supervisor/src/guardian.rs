@@ -159,8 +159,6 @@ impl Guardian {
         input: Option<OwnedFd>,
         kill_mode: KillMode,
     ) -> Result<Self, GuardianError> {
-        let mut child_signal = SigSet::empty();
-        child_signal.add(Signal::SIGCHLD);
         let flags = SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC;
         let Some((program, arguments)) = argv.split_first() else { return Err(GuardianError::NoSocket) };
         let mut command = Command::new(program);
@@ -174,7 +172,7 @@ impl Guardian {
             bellwether,
             lines: LineBuffer::default(),
             is_disconnected: false,
-            children: SignalFd::with_flags(&child_signal, flags)?,
+            children: SignalFd::with_flags(&SigSet::from(Signal::SIGCHLD), flags)?,
             timer: TimerFd::new(ClockId::CLOCK_BOOTTIME, TimerFlags::TFD_NONBLOCK | TimerFlags::TFD_CLOEXEC)?,
             command,
             kind,
@@ -205,11 +203,10 @@ impl Guardian {
 
     /// Waits until bellwether sends an order, a child changes its state, or the timer fires.
     fn wait(&self) -> Result<(), GuardianError> {
-        let orders = if self.is_disconnected { PollFlags::empty() } else { PollFlags::POLLIN };
         let mut sources = [
             PollFd::new(self.children.as_fd(), PollFlags::POLLIN),
             PollFd::new(self.timer.as_fd(), PollFlags::POLLIN),
-            PollFd::new(self.bellwether.as_fd(), orders),
+            PollFd::new(self.bellwether.as_fd(), PollFlags::POLLIN),
         ];
         // A closed socket is always ready, so it is left out.
         let count = if self.is_disconnected { 2 } else { 3 };

@@ -404,14 +404,11 @@ impl Work {
             WorkPart::Command => config.command.clone().unwrap_or_default(),
             WorkPart::OnStandDown => shell(config.on_stand_down.as_deref()),
         };
+        let is_hook = part != WorkPart::Command;
         let hook_deadline = Deadline::within(clock::now().boot, config.hook_timeout, self.stop_time);
-        active.hook_deadline = match part {
-            WorkPart::OnLead | WorkPart::OnStandDown => Some(hook_deadline),
-            WorkPart::Command => None,
-        };
+        active.hook_deadline = is_hook.then_some(hook_deadline);
         let environment = self.environment.clone().with([("BELLWETHER_TERM", active.term.token.0.to_string())]);
         let Some(deadline) = active.deadline(self.stop_time) else { return };
-        let is_hook = part != WorkPart::Command;
         let kill_mode = if is_hook { KillMode::Group } else { config.kill_mode };
         let kind = RunKind::Leader { locks: &self.locks, is_hook, kill_mode };
         match Run::start(&command, &environment, kind, deadline) {

@@ -188,18 +188,13 @@ impl WorkSequence {
     /// The part that ran has ended, and none of its processes are left.
     pub(super) fn ended(&mut self, now: Instant, outcome: RunEnd) {
         let WorkStep::Running(part) = self.step else { return };
+        if outcome == RunEnd::GuardianDied {
+            self.acts.push_back(WorkAction::GuardianDied);
+        }
         match part {
-            WorkPart::OnStandDown => {
-                if outcome == RunEnd::GuardianDied {
-                    self.acts.push_back(WorkAction::GuardianDied);
-                }
-                self.over();
-            }
-            WorkPart::OnLead | WorkPart::Command if outcome == RunEnd::GuardianDied => {
-                self.acts.push_back(WorkAction::GuardianDied);
-                self.idle_or_stand_down(now);
-            }
+            WorkPart::OnStandDown => self.over(),
             WorkPart::OnLead | WorkPart::Command if self.stopping => self.stand_down(now),
+            WorkPart::OnLead | WorkPart::Command if outcome == RunEnd::GuardianDied => self.step = WorkStep::Idle,
             WorkPart::OnLead if outcome == RunEnd::Exited(ProcessExit::Code(0)) => {
                 self.acts.push_back(WorkAction::HookSucceeded);
                 self.run_command(now);
@@ -225,14 +220,6 @@ impl WorkSequence {
     fn idle(&mut self, why: WorkAction) {
         self.step = WorkStep::Idle;
         self.acts.push_back(why);
-    }
-
-    fn idle_or_stand_down(&mut self, now: Instant) {
-        if self.stopping {
-            self.stand_down(now);
-        } else {
-            self.step = WorkStep::Idle;
-        }
     }
 
     fn pause(&mut self, now: Instant) {
