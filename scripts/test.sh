@@ -32,6 +32,7 @@ if [[ ! $part =~ ^(check|main|slow|any|soak|release)$ ]]; then
   echo "scripts/test.sh: --part is check, main, slow, soak or release, not $part" >&2
   exit 2
 fi
+if [[ -n ${BELLWETHER_BIN:-} ]]; then echo "BELLWETHER_BIN is set, so the tests run $BELLWETHER_BIN" >&2; fi
 readonly selections=$#
 targets=$(scripts/test_table.py targets "$part")
 # shellcheck disable=SC2086 # one argument for each line

@@ -13,7 +13,7 @@ use crate::fixture::{once, sidecar};
 
 fn yearly(store: &LockStore, job: &str, more: &[&str], variables: &[(&str, &str)]) -> Command {
     let mut line = store.crontab("a", &[&[job, "--schedule", "@yearly"], more].concat(), "true");
-    line.env_remove("CRON_TZ").envs(variables.iter().copied());
+    line.envs(variables.iter().copied());
     line
 }
 
@@ -37,7 +37,7 @@ fn cron_tz_is_named_if_it_gives_other_times_than_the_zone_that_is_used() -> Resu
 fn daily(zone: &str, more: &[&str], start: impl Fn(&[&str]) -> Command) -> Command {
     static HOUR: LazyLock<i64> = LazyLock::new(|| (Timestamp::now().as_second() / 3600 - 6) % 24);
     let mut line = start(&[&["report", "--schedule", &format!("0 {} * * *", *HOUR)], more].concat());
-    line.env_remove("CRON_TZ").env("TZ", zone);
+    line.env("TZ", zone);
     line
 }
 

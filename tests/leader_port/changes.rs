@@ -7,16 +7,16 @@ use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use support::ports::free_loopback_address;
 use support::sidecar::LockStore;
-use support::{Moment, Sidecar, SidecarOptions, skip};
+use support::{Moment, Sidecar, SidecarOptions, each, skip};
 
-use crate::fixture::{CONNECTION_WAITS, HTTP, Replica, etcd, http_pair, side_by_side};
+use crate::fixture::{CONNECTION_WAITS, HTTP, Replica, etcd, http_pair};
 use crate::party::{GET, OK, Party, Server, VERSIONS, Version, field};
 
 const ACCEPT: &str = "204; bellwether-step: accept | end";
 
 #[test]
 fn the_release_waits_for_a_request_but_not_for_its_connection_which_then_reaches_the_next_leader() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (first, second) =
             http_pair(&store, &["--answer-validity", "100s", "--lease-ttl", "300s", "--drain-timeout", "100s"])?;
@@ -44,7 +44,7 @@ fn the_release_waits_for_a_request_but_not_for_its_connection_which_then_reaches
 
 #[test]
 fn a_large_body_waits_for_the_next_leader() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (leader, standby) = http_pair(&store, &["--answer-validity", "3s"])?;
         let (first, second) = (Server::at(version, leader.application)?, Server::at(version, standby.application)?);
@@ -77,7 +77,7 @@ fn with_a_played_leader(store: &LockStore, version: Version) -> Result<(Replica,
 
 #[test]
 fn a_standby_asks_the_leader_on_a_new_connection_and_before_a_body_that_may_be_large() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (_leader, standby, server) = with_a_played_leader(&store, version)?;
         let (mut leader, mut client) = (server.worker(), Party::client(version, standby.port)?);
@@ -99,7 +99,7 @@ fn a_standby_asks_the_leader_on_a_new_connection_and_before_a_body_that_may_be_l
 
 #[test]
 fn a_body_that_arrives_before_and_after_a_refusal_goes_whole_to_the_next_attempt() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (_leader, standby, server) = with_a_played_leader(&store, version)?;
         let attempt = || {
@@ -143,7 +143,7 @@ fn a_post_is_not_sent_again_if_a_proxy_before_the_leader_refuses_its_stream() ->
 /// etcd keeps the lock of a dead leader for its lease, so the standby still sends requests to that address.
 #[test]
 fn no_other_server_at_the_address_of_a_dead_leader_gets_a_request() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = etcd()?;
         let (mut dead, standby) = http_pair(&store, &["--lease-ttl", "300s"])?;
         let server = Server::at(version, dead.application)?;
@@ -182,7 +182,7 @@ fn requests_go_to_the_last_leader_while_the_store_is_down() -> Result<()> {
 
 #[test]
 fn a_stopping_sidecar_takes_new_requests_and_answers_502_to_those_that_are_open_at_its_exit() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (leader, mut standby) = http_pair(&store, &[])?;
         let (server, port) = (Server::at(version, leader.application)?, standby.port);

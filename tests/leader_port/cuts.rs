@@ -7,10 +7,10 @@ use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use support::proxy::Proxy;
 use support::sidecar::LockStore;
-use support::{Moment, SidecarOptions, Wait, wait_for};
+use support::{Moment, SidecarOptions, Wait, each, wait_for};
 use tempfile::NamedTempFile;
 
-use crate::fixture::{CONNECTION_WAITS, HTTP, Replica, TCP, etcd, side_by_side};
+use crate::fixture::{CONNECTION_WAITS, HTTP, Replica, TCP, etcd};
 use crate::party::{GET, OK, Party, Server, Version};
 
 /// A protocol of the port, and what its clients speak.
@@ -62,7 +62,7 @@ fn both_sides_see_the_cut((protocol, version): Kind, ending: Ending) -> Result<(
 fn every_cut_of_an_upload_or_an_answer_is_a_reset_and_frees_its_places() -> Result<()> {
     let endings = [Ending::Resignation, Ending::Kill, Ending::LostStore];
     let cases = KINDS.into_iter().flat_map(|kind| endings.map(|ending| (kind, ending)));
-    side_by_side(cases, |(kind, ending)| both_sides_see_the_cut(kind, ending))
+    each(cases, |(kind, ending)| both_sides_see_the_cut(kind, ending))
 }
 
 /// The kernel of a frozen process still takes what is sent to it.
@@ -70,7 +70,7 @@ fn every_cut_of_an_upload_or_an_answer_is_a_reset_and_frees_its_places() -> Resu
 fn a_standby_cuts_its_connections_to_a_frozen_leader_although_their_clients_go_on_sending() -> Result<()> {
     const UPGRADE: &str = "connection: upgrade; upgrade: websocket";
     const UNANSWERED: &str = "bellwether_leader_port_requests_total{result=\"unanswered\"}";
-    side_by_side(KINDS, |(protocol, version)| {
+    each(KINDS, |(protocol, version)| {
         let store = LockStore::file()?;
         let options = |name: &str| store.sidecar(name).with(&protocol).with(&["--lease-ttl", "8s"]);
         let (mut leader, standby) = Replica::bare_pair(options)?;
@@ -121,7 +121,7 @@ fn a_standby_that_alone_has_lost_the_store_names_that_as_a_cause_of_its_cut() ->
 /// With TCP it runs through the old leader.
 #[test]
 fn an_upload_that_begins_in_a_handover_goes_on() -> Result<()> {
-    side_by_side(KINDS, |(protocol, version)| {
+    each(KINDS, |(protocol, version)| {
         let store = LockStore::file()?;
         let options = |name: &str| store.sidecar(name).with(&protocol).with(&["--answer-validity", "3s"]);
         let (mut leader, standby) = Replica::bare_pair(options)?;
@@ -147,7 +147,7 @@ fn an_upload_that_begins_in_a_handover_goes_on() -> Result<()> {
 /// their usual limit.
 #[test]
 fn no_request_fails_if_only_the_sidecar_gets_sigterm() -> Result<()> {
-    side_by_side(KINDS, |(protocol, version)| {
+    each(KINDS, |(protocol, version)| {
         let (store, alive) = (LockStore::file()?, NamedTempFile::new()?);
         let flags = ["--app-health", &format!("file:{}", alive.path().display()), "--drain-timeout", "7s"];
         let (mut leader, standby) = Replica::bare_pair(|name| store.sidecar(name).with(&protocol).with(&flags))?;

@@ -4,10 +4,10 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
 use anyhow::{Result, ensure};
-use support::PATIENCE;
 use support::sidecar::LockStore;
+use support::{PATIENCE, each};
 
-use crate::fixture::{HTTP, Replica, side_by_side};
+use crate::fixture::{HTTP, Replica};
 use crate::party::{GET, Party, Server, Version};
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -57,7 +57,7 @@ fn send_until_closed(socket: &mut TcpStream, frame: &[u8]) -> Result<()> {
 
 #[test]
 fn a_client_that_floods_the_port_is_told_to_go_away_and_is_reported() -> Result<()> {
-    side_by_side([EMPTY_DATA, ONLY_PADDING], |frame| {
+    each([EMPTY_DATA, ONLY_PADDING], |frame| {
         let store = LockStore::file()?;
         let leader = leader(&store)?;
         let _application = TcpListener::bind(leader.application)?;

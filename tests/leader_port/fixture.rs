@@ -1,6 +1,5 @@
 //! Replicas with a leader port, their application, and a client.
 
-use std::fmt::Debug;
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
@@ -144,20 +143,6 @@ pub fn etcd() -> Result<LockStore> {
 /// A leader and a standby with `--forward-protocol http`, without applications.
 pub fn http_pair(store: &LockStore, flags: &[&str]) -> Result<(Replica, Replica)> {
     Replica::bare_pair(|name| store.sidecar(name).with(&HTTP).with(flags))
-}
-
-/// Runs the cases side by side, because most of them wait. The error names each case that has failed.
-pub fn side_by_side<T: Copy + Send + Debug>(
-    cases: impl IntoIterator<Item = T>,
-    test: impl Fn(T) -> Result<()> + Sync,
-) -> Result<()> {
-    let test = &|case| test(case).err().map(|error| format!("{case:?}: {error:#}"));
-    let failures: Vec<_> = thread::scope(|scope| {
-        let running: Vec<_> = cases.into_iter().map(|case| scope.spawn(move || test(case))).collect();
-        running.into_iter().filter_map(|case| case.join().expect("it does not panic")).collect()
-    });
-    ensure!(failures.is_empty(), failures.join("\n"));
-    Ok(())
 }
 
 /// The position of the leader, when there is one.

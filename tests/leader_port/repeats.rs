@@ -1,9 +1,10 @@
 //! Which requests the port sends a second time. The table has those that HTTP/2 has refused.
 
 use anyhow::{Result, bail, ensure};
+use support::each;
 use support::sidecar::LockStore;
 
-use crate::fixture::{Replica, http_pair, side_by_side};
+use crate::fixture::{Replica, http_pair};
 use crate::party::{GET, OK, Party, Server, VERSIONS, Version};
 
 /// A client, and a worker that has read its request on a connection that had brought another before.
@@ -24,7 +25,7 @@ fn on_a_reused_connection(version: Version, replica: &Replica, server: &Server, 
 
 #[test]
 fn only_a_get_or_head_without_a_body_is_repeated_and_only_once_if_a_reused_connection_ends() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (leader, standby) = http_pair(&store, &[])?;
         let server = Server::at(version, leader.application)?;
@@ -68,7 +69,7 @@ fn only_a_get_or_head_without_a_body_is_repeated_and_only_once_if_a_reused_conne
 
 #[test]
 fn a_standby_that_offers_no_repeat_gets_502_if_a_reused_connection_ends() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (leader, _standby) = http_pair(&store, &[])?;
         let (server, term) = (Server::at(version, leader.application)?, leader.sidecar.wait_until_leading()?);
@@ -82,7 +83,7 @@ fn a_standby_that_offers_no_repeat_gets_502_if_a_reused_connection_ends() -> Res
 /// 503 would say that the request has not run.
 #[test]
 fn a_repeat_that_finds_no_application_gets_502() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (leader, standby) = http_pair(&store, &[])?;
         let server = Server::at(version, leader.application)?;
@@ -96,7 +97,7 @@ fn a_repeat_that_finds_no_application_gets_502() -> Result<()> {
 
 #[test]
 fn no_request_is_repeated_when_the_term_ends_or_the_leaders_sidecar_dies() -> Result<()> {
-    side_by_side(VERSIONS.into_iter().flat_map(|version| [(version, false), (version, true)]), |(version, dies)| {
+    each(VERSIONS.into_iter().flat_map(|version| [(version, false), (version, true)]), |(version, dies)| {
         let store = LockStore::file()?;
         let (mut leader, standby) = http_pair(&store, &[])?;
         let (first, second) = (Server::at(version, leader.application)?, Server::at(version, standby.application)?);

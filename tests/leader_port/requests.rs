@@ -3,16 +3,16 @@
 use std::thread;
 
 use anyhow::{Result, ensure};
-use support::Moment;
 use support::sidecar::LockStore;
+use support::{Moment, each};
 
-use crate::fixture::{CONNECTION_WAITS, http_pair, side_by_side};
+use crate::fixture::{CONNECTION_WAITS, http_pair};
 use crate::party::{GET, OK, Party, Server, VERSIONS, Version};
 
 /// Some applications authenticate a connection, and not a request.
 #[test]
 fn no_two_clients_share_a_connection_to_the_application() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (leader, standby) = http_pair(&store, &[])?;
         let (server, mut open) = (Server::at(version, leader.application)?, Vec::new());
@@ -30,7 +30,7 @@ fn no_two_clients_share_a_connection_to_the_application() -> Result<()> {
 
 #[test]
 fn a_request_waits_for_an_application_that_does_not_listen_and_then_gets_503() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (leader, standby) = http_pair(&store, &[])?;
         let send = || [leader.port, standby.port].map(|port| Party::sending(version, port, "POST / | 'a' | end"));
@@ -51,7 +51,7 @@ fn a_request_waits_for_an_application_that_does_not_listen_and_then_gets_503() -
 
 #[test]
 fn a_standby_has_the_same_limits_for_heads_as_the_leader() -> Result<()> {
-    side_by_side(VERSIONS, |version| {
+    each(VERSIONS, |version| {
         let store = LockStore::file()?;
         let (leader, standby) = http_pair(&store, &[])?;
         let server = Server::at(version, leader.application)?;

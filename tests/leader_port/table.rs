@@ -1,9 +1,8 @@
 //! Plays `situations.txt` three ways: straight to the application, through the leader, and through a standby.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::net::SocketAddr;
-use std::thread;
+use std::{fs, thread};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use support::sidecar::LockStore;

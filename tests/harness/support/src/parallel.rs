@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::thread;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 
 /// Plays each case on its own thread, and returns the results in the order of the cases. The error names every case that
 /// has failed.
@@ -16,7 +16,7 @@ pub fn in_parallel<Case: Copy + Debug + Send, T: Send>(
         let play = &play;
         let threads: Vec<_> = cases.into_iter().map(|case| (case, scope.spawn(move || play(case)))).collect();
         for (case, thread) in threads {
-            match thread.join().expect("no case panics") {
+            match thread.join().unwrap_or_else(|_panic| Err(anyhow!("it has panicked"))) {
                 Ok(result) => results.push(result),
                 Err(why) => failures.push(format!("{case:?}: {why:#}")),
             }

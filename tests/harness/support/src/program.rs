@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 pub fn program() -> &'static str {
     static PATH: LazyLock<String> = LazyLock::new(|| {
         let path = env::var("BELLWETHER_BIN").or_else(|_unset| env::var("CARGO_BIN_EXE_bellwether"));
-        path.expect("Cargo names the program for the tests of the package bellwether")
+        path.expect("Cargo runs the test, or BELLWETHER_BIN names the program")
     });
     &PATH
 }
