@@ -48,23 +48,31 @@ fn the_tests_of_the_go_package_pass() -> Result<()> {
     pass(Runner::Go, "clients/go", &arguments, "clients/go\t[no test")
 }
 
-/// The versions take turns, because two Mavens can damage each other's downloads.
+/// Runs Maven once for each list of arguments, in a copy of the library, because Maven writes into its project.
+fn maven(runs: &[&[&str]]) -> Result<()> {
+    let copy = TempDir::new()?;
+    run(Command::new("cp").args(["-r", "pom.xml", "src"]).arg(copy.path()).current_dir(in_repository("clients/jvm")))?;
+    let options = STARTS_FAST.join(" ");
+    for arguments in runs {
+        let mut maven = Runner::Java.command();
+        maven.args(*arguments).arg(format!("-DargLine={options}")).env("MAVEN_OPTS", &options).current_dir(&copy);
+        // Maven prints into the test's own output, so that a timeout shows how far it came.
+        let status = maven.status()?;
+        ensure!(status.success(), "{maven:?}: {status}");
+    }
+    Ok(())
+}
+
 #[test]
-fn the_tests_of_the_jvm_library_pass_with_the_oldest_and_the_newest_spring_boot() -> Result<()> {
+fn the_tests_of_the_jvm_library_pass_with_the_oldest_spring_boot() -> Result<()> {
+    with_installed(&[Runner::Java], |_| maven(&[&["test"]]))
+}
+
+/// Like the released jar, the classes are compiled against the oldest version.
+#[test]
+fn the_tests_of_the_jvm_library_pass_with_the_newest_spring_boot() -> Result<()> {
     with_installed(&[Runner::Java], |_| {
-        // Maven writes into its project.
-        let copy = TempDir::new()?;
-        run(Command::new("cp")
-            .args(["-r", "pom.xml", "src"])
-            .arg(copy.path())
-            .current_dir(in_repository("clients/jvm")))?;
-        let maven = |arguments: &[&str]| {
-            let (mut maven, options) = (Runner::Java.command(), STARTS_FAST.join(" "));
-            run(maven.args(arguments).arg(format!("-DargLine={options}")).current_dir(&copy)).map(drop)
-        };
-        maven(&["test"])?;
         let newest = fs::read_to_string(tools()?.join("newest-spring-boot"))?;
-        // This goal does not compile again, so the same classes run with both versions.
-        maven(&["surefire:test", &format!("-Dspring-boot.version={}", newest.trim())])
+        maven(&[&["test-compile"], &["surefire:test", &format!("-Dspring-boot.version={}", newest.trim())]])
     })
 }
