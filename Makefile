@@ -103,13 +103,13 @@ check: ## Run the quick checks in five minutes: formatting, clippy, tests of the
 	@$(WITH) protoc -- scripts/check.sh $(ARGS)
 
 .PHONY: test
-test: ## Test the main job with a real etcd, PostgreSQL and API server, and each addition once. ARGS also selects slow tests
+test: ## Test the main job with a real etcd, PostgreSQL and API server. ARGS also selects slow tests
 	@$(SERVERS) scripts/test.sh $(or $(ARGS),--part main)
 
 # These tests also run on etcd 3.6, which stops differently from Debian's 3.4, and requires a token for a keep-alive.
 ON_NEWER_ETCD = binary(etcd) & test(/restart|jwt/) | test(/^(etcd_gone|members)::/)
 .PHONY: test-slow
-test-slow: ## Run all other tests: unit tests, the simulation, the additions, the client packages, real Kubernetes nodes
+test-slow: ## Run all other tests: unit tests, the simulation, more faults, the additions, the client packages, real Kubernetes nodes
 	@$(if $(ARGS),,ETCD=etcd-3.6 scripts/test.sh --test etcd --test faults -E '$(ON_NEWER_ETCD)')
 	@$(SERVERS) scripts/test.sh $(or $(ARGS),--part slow)
 

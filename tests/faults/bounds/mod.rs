@@ -2,7 +2,7 @@
 //! members.
 //!
 //! All times come from the polled answers, so the tests measure only what the sidecars answer. `make soak ONLY=bounds::`
-//! runs them; `make test` runs only the controls, which compare no times.
+//! runs them; `make test-slow` runs only the controls, which compare no times.
 
 mod figures;
 pub mod scene;

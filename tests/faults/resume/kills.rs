@@ -22,7 +22,7 @@ const DEAD_MAX: Duration = Duration::from_secs(4);
 const START: Duration = Duration::from_millis(300);
 /// A little longer than the answers are valid, so that the release is included.
 const STAND_DOWN: Duration = Duration::from_millis(1300);
-/// The number of trials in `make test`: as many as there are kinds of kills.
+/// The number of trials in `make test-slow`: as many as there are kinds of kills.
 const TRIALS: usize = 6;
 /// The number of trials in a round of `make soak`.
 const SOAK_TRIALS: usize = 102;
