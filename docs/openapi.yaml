@@ -71,14 +71,22 @@ paths:
 
         **Several processes in one replica.** If each process sends its own id as `owner`, only one owner at a time gets 200. The other
         owners get 503 until that owner's responses have expired or it has sent `DELETE /leader`. All owners get the same term (fencing
-        token). An owner's 200 is valid for `waited_ms` + `valid_for_ms` after the request was *sent*, so an owner may act on the result
-        of a long poll. An owner's long poll also returns when another owner gains or loses leadership. A sidecar that has resumed its
-        term after a restart refuses all owners until the responses from before the restart have expired.
+        token). Check that the response repeats your `owner`. An owner's 200 is valid for `waited_ms` + `valid_for_ms` after the
+        request was *sent*, so an owner may act on the result of a long poll. An owner's long poll also returns when another owner gains
+        or loses leadership. A sidecar that has resumed its term after a restart refuses all owners until the responses from before the
+        restart have expired.
+
+        **Workers.** An owner is a *worker* while it has leadership, or once it has waited for leadership in long polls for 5 seconds. A
+        leading worker counts as gone if it does not repeat its request within the validity of the last response, or reports a failure
+        with `DELETE /leader`. A leader without a worker waits 5 seconds, and then hands over to a standby that has one. An application
+        that polls without `owner`, or without long polls, gets neither this switchover nor the alert `BellwetherNoWorker` when it
+        disappears. An owner whose work keeps failing within 5 seconds of its start does not count as a worker.
 
         **Time to finish.** In a planned stop (SIGTERM, `/resign` or a switchover) and after a failed health check, the response is 503
-        at once. If the acting owner sends `stop_within` before its last response has expired, the 503 has the field `stopping_for_ms`,
-        and the sidecar keeps the leader lock for that long. Keep sending such requests until your work has stopped, and then send
-        `DELETE /leader`.
+        as soon as the stop has begun. If the acting owner sends `stop_within` before its last response has expired, the 503 has the field
+        `stopping_for_ms`, and the sidecar keeps the leader lock for that long. Keep sending such requests until your work has stopped,
+        and then send `DELETE /leader`. A 503 without that field means that the wait is over or the lock is no longer safe, so interrupt
+        the work.
       parameters: &leader_parameters
         - $ref: '#/components/parameters/Identity'
         - $ref: '#/components/parameters/ValidFor'
@@ -629,7 +637,9 @@ paths:
       operationId: resign
       summary: Step down and let another replica lead
       description: |
-        `/leader` responds with 503 at once, and the leader lock is released when the earlier 200 responses have expired.
+        A 202 means that the sidecar has accepted the request, not that it has stepped down. `/leader` can still respond with 200 for an
+        instant afterwards, and such a response is as valid as any other. From then on `/leader` responds with 503. The leader lock is
+        released when all 200 responses have expired, and work that has asked for `stop_within` has ended.
 
         The request must come from loopback or the unix socket, unless `--allow-remote-resign` is set. A request with a proxy header, such
         as `Forwarded`, `X-Forwarded-For` or `Via`, counts as remote. `Host` must be `localhost`, `127.0.0.1` or `[::1]`, with any port,
@@ -658,7 +668,7 @@ paths:
             maxLength: 253
       responses:
         '202':
-          description: The leader is stepping down.
+          description: The request was accepted, and the leader is about to step down or has begun to.
           headers: *plain_headers
           content:
             application/json:
@@ -1123,7 +1133,12 @@ paths:
         with it, and let the receiving system refuse a term below the highest it has seen.
 
         A client that closes its connection while it waits does not get the lock. After waiting for 2 seconds, a request joins a wait
-        queue. When its `wait` runs out, the owner keeps its position by sending a new request within half a second.
+        queue. With N waiters, it then gets the lock after at most 2 × N other acquisitions. When its `wait` runs out, the owner keeps its
+        position by sending a new request within half a second. A waiter that has died delays the others by up to 2.5 seconds.
+
+        **After SIGTERM,** the sidecar still grants locks while it waits for other work: a job that is being renewed, the leader's work
+        under `owner`, the application under `--app-health`, shards, or a lock from before the signal. No lock outlasts
+        `--drain-timeout`, so `valid_for_ms` can be shorter than you asked for.
 
         The request must come from loopback or the unix socket, as for `/resign`. Unknown or repeated parameters are refused.
       parameters:
@@ -1369,6 +1384,9 @@ paths:
         **What a 200 promises.** No other owner gets a listed shard until `waited_ms` + `valid_for_ms` after you *sent* the request. Stop
         working on a shard as soon as a response no longer lists it with the same term (fencing token), because that term never returns.
 
+        After SIGTERM, the sidecar tells all members to give up their shards. A member gets up to `--drain-timeout` for that only if it
+        keeps renewing, and sends `stop_within` or `stopped`.
+
         The request that joins the group can take 3 seconds longer. The request must come from loopback or the unix socket, as for
         `/resign`. Unknown or repeated parameters are refused.
       parameters:
@@ -1386,7 +1404,9 @@ paths:
           name: owner
           in: query
           required: true
-          description: A random id for one membership, such as a UUID. Send the same one with each request.
+          description: >-
+            A random id for one membership, such as a UUID. Send the same one with each request. Generate it after any `fork`, because the
+            sidecar notices two processes with one id only if both send `wait`.
           schema: *owner_id
         - name: of
           in: query
