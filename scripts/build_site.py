@@ -34,14 +34,16 @@ def read_index() -> tuple[str, set[Path]]:
 
     add("", "Introduction", ROOT / "README.md")
     add("", "Contents", INDEX)
-    for line in INDEX.read_text(encoding="utf-8").splitlines():
+    index = INDEX.read_text(encoding="utf-8").splitlines()
+    listed = {DOCS / entry[3] for entry in map(ENTRY.match, index) if entry}
+    for line in index:
         if line.startswith("## "):
             lines.append(f"\n{line[1:]}\n")
         elif entry := ENTRY.match(line):
             indent, title, path = entry.groups()
             add(f"{indent}- ", title, (DOCS / path).resolve())
             if DOCS / path == RUNBOOKS:
-                for runbook in sorted(RUNBOOKS.parent.glob("Bellwether*.md")):
+                for runbook in sorted(set(RUNBOOKS.parent.glob("Bellwether*.md")) - listed):
                     add(f"{indent}  - ", runbook.stem.removeprefix("Bellwether"), runbook)
     return "\n".join(lines) + "\n", pages
 

@@ -2,8 +2,8 @@
 
     check_observability.py [--self-test]
 
-The tables have every metric with its type, its labels and their values, and the alerts that use it. The reasons not to lead and
-the error codes are in the tables of docs/runbooks/README.md. A test of the sidecar compares both pages with a real scrape.
+The tables have every metric with its type, its labels and their values. The reasons not to lead and the error codes are in the
+tables of docs/runbooks/BellwetherNoLeader.md. A test of the sidecar compares both pages with a real scrape.
 --self-test makes one fault at a time, and fails unless it is found.
 """
 
@@ -22,10 +22,11 @@ RULE_TESTS = "charts/bellwether/rules/tests"
 DASHBOARD = "charts/bellwether/dashboards/bellwether.json"
 METRICS_PAGE = "docs/metrics.md"
 RUNBOOKS = "docs/runbooks"
-RUNBOOKS_PAGE = f"{RUNBOOKS}/README.md"
+ALERTS_PAGE = f"{RUNBOOKS}/README.md"
+REASONS_PAGE = f"{RUNBOOKS}/BellwetherNoLeader.md"
 CONTRACT = "docs/openapi.yaml"
 
-# The headings in RUNBOOKS_PAGE above the tables of reasons and codes.
+# The headings in REASONS_PAGE above the tables of reasons and codes.
 TABLES_IN_CONTRACT = ("Reasons not to lead", "etcd")
 API_SERVER_TABLE = "The API server"
 
@@ -55,7 +56,6 @@ class Metric:
     name: str
     kind: str
     labels: set[str]
-    alerts: set[str]
 
     def series(self) -> Series:
         """The names its series have, with the labels of each."""
@@ -84,16 +84,16 @@ def texts_in(files: Files, folder: str) -> str:
 
 
 def read_page(files: Files, faults: Faults) -> dict[str, Metric]:
-    """The tables of docs/metrics.md: | `name` | type | labels | meaning | alerts |"""
+    """The tables of docs/metrics.md: | `name` | type | labels | meaning |"""
     metrics: dict[str, Metric] = {}
     for line in files[METRICS_PAGE].splitlines():
         if not line.startswith("| `"):
             continue
         cells = [cell.strip() for cell in line.strip().strip("|").split("|")]
-        if len(cells) != 5:
-            faults.add(METRICS_PAGE, f"a row has {len(cells)} cells, not 5: {line}")
+        if len(cells) != 4:
+            faults.add(METRICS_PAGE, f"a row has {len(cells)} cells, not 4: {line}")
             continue
-        name, kind, labels, meaning, alerts = cells
+        name, kind, labels, meaning = cells
         name = name.strip("`")
         if name in metrics:
             faults.add(METRICS_PAGE, f"{name} has two rows")
@@ -101,15 +101,15 @@ def read_page(files: Files, faults: Faults) -> dict[str, Metric]:
             faults.add(METRICS_PAGE, f"{name}: unknown type {kind!r}")
         if not meaning:
             faults.add(METRICS_PAGE, f"{name}: no meaning")
-        metrics[name] = Metric(name, kind, set(re.findall(r"`([a-z_]+)`", labels)), set(re.findall(r"\[(\w+)\]", alerts)))
+        metrics[name] = Metric(name, kind, set(re.findall(r"`([a-z_]+)`", labels)))
     if not metrics:
         faults.add(METRICS_PAGE, "no row of a metric was found")
     return metrics
 
 
 def explained_words(files: Files, heading: str) -> list[tuple[str, list[str]]]:
-    """The words in the first column of a table of RUNBOOKS_PAGE, each with the other cells of its row. A row may have several."""
-    section = files[RUNBOOKS_PAGE].partition(f"# {heading}\n")[2].partition("\n#")[0]
+    """The words in the first column of a table of REASONS_PAGE, each with the other cells of its row. A row may have several."""
+    section = files[REASONS_PAGE].partition(f"# {heading}\n")[2].partition("\n#")[0]
     rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in section.splitlines() if line.startswith("| ")]
     return [(word, row[1:]) for row in rows[1:] for word in row[0].split(", ")]
 
@@ -170,25 +170,22 @@ def check_expr(where: str, expr: str, series: Series, values: set[str], faults: 
             elif label not in TARGET_LABELS | EVERYWHERE | {"le", "alertname", "alertstate"}:
                 for each in value.split("|"):
                     if each not in values:
-                        faults.add(where, f'{name}{{{label}}}: "{each}" is in no table of {METRICS_PAGE} or {RUNBOOKS_PAGE}')
+                        faults.add(where, f'{name}{{{label}}}: "{each}" is in no table of {METRICS_PAGE} or {REASONS_PAGE}')
     for label in grouped - known - {"epoch"}:
         faults.add(where, f"groups by {label}, which none of its metrics has")
     return found
 
 
-def check_rules(files: Files, page: dict[str, Metric], series: Series, values: set[str], faults: Faults) -> set[str]:
+def check_rules(files: Files, series: Series, values: set[str], faults: Faults) -> set[str]:
     """Returns the names of the alerts."""
     rules = [rule for group in yaml.safe_load(files[RULES])["groups"] for rule in group["rules"]]
     alerts = {rule["alert"]: rule for rule in rules if "alert" in rule}
     records = {rule["record"]: rule["expr"] for rule in rules if "record" in rule}
     series = series | FOREIGN | ANNOUNCED | dict.fromkeys(records, EVERYWHERE | TARGET_LABELS | {"job_name"})
-    used: dict[str, set[str]] = {name: set() for name in page}
     for alert, rule in alerts.items():
         where = f"{RULES}, {alert}"
         with_records = rule["expr"] + "".join(expr for name, expr in records.items() if name in rule["expr"])
         for name, matchers in check_expr(where, with_records, series, values, faults):
-            base = name if name in page else re.sub(r"_(bucket|sum|count)$", "", name)
-            used.get(base, set()).add(alert)
             scope = "namespace" if name in FOREIGN else "election"
             if name in series and (scope, "!=", "") not in matchers:
                 faults.add(where, f'{name} lacks the matcher {scope}!="", by which the chart narrows it to a release')
@@ -206,9 +203,6 @@ def check_rules(files: Files, page: dict[str, Metric], series: Series, values: s
     # scripts/check-rules.sh finds the alerts and their expressions by these lines.
     if len(re.findall(r"^      - alert: \w+\n(?:        .*\n)*?        expr: \|$", files[RULES], flags=re.MULTILINE)) != len(alerts):
         faults.add(RULES, "each alert needs its own name, and `expr: |`: keep to the layout of the others")
-    for name, metric in page.items():
-        if metric.alerts != used[name]:
-            faults.add(METRICS_PAGE, f"{name}: alerts are {sorted(metric.alerts)}, and those that use it {sorted(used[name])}")
     return set(alerts)
 
 
@@ -216,19 +210,15 @@ def check_runbooks(files: Files, alerts: set[str], faults: Faults) -> None:
     pages = {Path(path).stem: text for path, text in files.items() if path.startswith(f"{RUNBOOKS}/")}
     listed = re.findall(r"\]\((\w+)\.md\)", pages.pop("README", ""))
     if sorted(listed) != sorted(alerts):
-        faults.add(RUNBOOKS_PAGE, f"does not list each alert once: {sorted(set(listed) ^ alerts)}")
+        faults.add(ALERTS_PAGE, f"does not list each alert once: {sorted(set(listed) ^ alerts)}")
     for name in sorted(alerts - pages.keys()):
         faults.add(RUNBOOKS, f"{name} has no page")
     for name in sorted(pages.keys() - alerts):
         faults.add(RUNBOOKS, f"{name}.md has no alert")
-    for name in sorted(alerts & pages.keys()):
-        if not pages[name].startswith(f"# {name}\n"):
-            faults.add(f"{RUNBOOKS}/{name}.md", f"its title is not {name}")
-        for heading in ("What it means", "Check", "Fix"):
-            if f"\n## {heading}\n" not in pages[name]:
-                faults.add(f"{RUNBOOKS}/{name}.md", f"no section {heading!r}")
-        if "](README.md#first-steps)" not in pages[name]:
-            faults.add(f"{RUNBOOKS}/{name}.md", "no link to the first steps")
+    # A page without sections is a short pointer. scripts/check-links.sh checks the anchor of its link.
+    for name, text in pages.items():
+        if not any("\n## " in pages.get(each, "") for each in (name, *re.findall(r"\]\((\w+)\.md#", text))):
+            faults.add(f"{RUNBOOKS}/{name}.md", "has no section, and links to no section of another runbook")
 
 
 def check_reasons(files: Files, faults: Faults) -> None:
@@ -237,12 +227,12 @@ def check_reasons(files: Files, faults: Faults) -> None:
         rows = explained_words(files, heading)
         words = [word for word, _ in rows]
         if not rows:
-            faults.add(RUNBOOKS_PAGE, f"no table below {heading!r}")
+            faults.add(REASONS_PAGE, f"no table below {heading!r}")
         for word, cells in rows:
             if len(cells) != 2 or not all(cells):
-                faults.add(RUNBOOKS_PAGE, f"{heading}: {word} needs a cause and a cure")
+                faults.add(REASONS_PAGE, f"{heading}: {word} needs a cause and a cure")
             if words.count(word) > 1:
-                faults.add(RUNBOOKS_PAGE, f"{heading}: {word} has two rows")
+                faults.add(REASONS_PAGE, f"{heading}: {word} has two rows")
             if heading in TABLES_IN_CONTRACT and not re.search(rf"^ +- {word}$", files[CONTRACT], flags=re.MULTILINE):
                 faults.add(CONTRACT, f"{heading}: {word} is not listed")
 
@@ -308,7 +298,7 @@ def check(files: Files) -> Faults:
     series = dict(PROMETHEUS_OWN)
     for metric in page.values():
         series |= metric.series()
-    alerts = check_rules(files, page, series, values, faults)
+    alerts = check_rules(files, series, values, faults)
     check_runbooks(files, alerts, faults)
     check_reasons(files, faults)
     check_pages_name_metrics(files, series, faults)
@@ -334,18 +324,15 @@ SPOILED = [
     (RULES, "- alert: BellwetherJeopardy\n", "- alert: BellwetherInJeopardy\n", "BellwetherInJeopardy has no page"),
     (RULES, "- alert: BellwetherJeopardy\n", "- alert: BellwetherInJeopardy\n", "BellwetherJeopardy.md has no alert"),
     (RULES, "- alert: BellwetherJeopardy\n", "- alert: BellwetherInJeopardy\n", "no test in"),
-    (f"{RUNBOOKS}/BellwetherNoLeader.md", "\n## Fix\n", "\n## Cure\n", "no section 'Fix'"),
-    (f"{RUNBOOKS}/BellwetherNoLeader.md", "#first-steps", "", "no link to the first steps"),
-    (f"{RUNBOOKS}/BellwetherNoLeader.md", "# BellwetherNoLeader\n", "# No leader\n", "its title is not"),
-    (f"{RUNBOOKS}/BellwetherNoLeader.md", "bellwether_not_leading", "bellwether_why_not", "bellwether_why_not is not a metric"),
-    (RUNBOOKS_PAGE, "(BellwetherNoLeader.md)", "(BellwetherTwoLeaders.md)", "does not list each alert once"),
-    (RUNBOOKS_PAGE, "| store_reset |", "| store_set_back |", "store_set_back is not listed"),
-    (RUNBOOKS_PAGE, "| Wait for it to finish. |", "| |", "standing_down needs a cause and a cure"),
-    (RUNBOOKS_PAGE, "| lock_free |", "| lock_held |", "lock_held has two rows"),
-    (RUNBOOKS_PAGE, "| forbidden |", "| denied |", '"forbidden" is in no table'),
-    (RUNBOOKS_PAGE, "# etcd\n", "# Codes\n", "no table below 'etcd'"),
+    (f"{RUNBOOKS}/BellwetherEtcdFailing.md", "NoLeader.md#", "LeaseFailing.md#", "links to no section"),
+    (ALERTS_PAGE, "(BellwetherNoLeader.md)", "(BellwetherTwoLeaders.md)", "does not list each alert once"),
+    (REASONS_PAGE, "bellwether_not_leading", "bellwether_why_not", "bellwether_why_not is not a metric"),
+    (REASONS_PAGE, "| store_reset |", "| store_set_back |", "store_set_back is not listed"),
+    (REASONS_PAGE, "| Wait for it to finish. |", "| |", "standing_down needs a cause and a cure"),
+    (REASONS_PAGE, "| lock_free |", "| lock_held |", "lock_held has two rows"),
+    (REASONS_PAGE, "| forbidden |", "| denied |", '"forbidden" is in no table'),
+    (REASONS_PAGE, "# etcd\n", "# Codes\n", "no table below 'etcd'"),
     (CONTRACT, "- lock_without_lease\n", "- lock_with_lease\n", "lock_without_lease is not listed"),
-    (METRICS_PAGE, "[BellwetherJeopardy]", "[BellwetherNoLeader]", "and those that use it ['BellwetherJeopardy']"),
     (DASHBOARD, "bellwether_claims_total{", "bellwether_bids_total{", "bellwether_bids_total is not a metric"),
     (DASHBOARD, '{namespace=\\"$namespace\\",election=\\"$election\\"}', '{namespace=\\"$namespace\\"}',
      "not narrowed to the chosen election"),

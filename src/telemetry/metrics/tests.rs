@@ -1,6 +1,6 @@
-//! docs/metrics.md describes the metrics that exist, and docs/runbooks/README.md their reasons and codes. Label values
-//! are derived from the names of variants, so these tests also fail when a renamed variant would change a released
-//! name.
+//! docs/metrics.md describes the metrics that exist, and docs/runbooks/BellwetherNoLeader.md their reasons and codes.
+//! Label values are derived from the names of variants, so these tests also fail when a renamed variant would change a
+//! released name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use strum::VariantNames as _;
 use super::{ApiServerUse, Metrics};
 
 const PAGE: &str = include_str!("../../../docs/metrics.md");
-const RUNBOOKS: &str = include_str!("../../../docs/runbooks/README.md");
+const RUNBOOK: &str = include_str!("../../../docs/runbooks/BellwetherNoLeader.md");
 
 /// The cells of each row of the tables in this text.
 fn rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
@@ -24,10 +24,10 @@ fn rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
     rows.map(|row| row.split('|').map(|cell| cell.trim().trim_matches('`')).collect())
 }
 
-/// The words in the first column of the table below this heading of the runbooks.
+/// The words in the first column of the table below this heading of the runbook.
 fn first_column(heading: &str) -> BTreeSet<&'static str> {
     let has_heading = |section: &&str| section.trim_start_matches(['#', ' ']).lines().next() == Some(heading);
-    let section = RUNBOOKS.split("\n#").find(has_heading).expect("the page has the heading");
+    let section = RUNBOOK.split("\n#").find(has_heading).expect("the page has the heading");
     rows(section).skip(1).flat_map(|row| row[0].split(", ")).collect()
 }
 
@@ -81,9 +81,9 @@ fn the_page_has_every_metric_with_its_type_and_its_labels() {
 fn the_pages_have_every_value_of_a_label() {
     let mut words: BTreeSet<&str> = PAGE.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
     words.extend(["Reasons not to lead", "etcd", "The API server"].into_iter().flat_map(first_column));
-    // Users and clients choose these, or docs/openapi.yaml lists them.
+    // Users and clients choose these, or docs/openapi.yaml lists them. An operation is an internal step.
     let is_free = |metric: &str, label: &str| {
-        matches!(label, "election" | "name" | "job_name" | "group" | "version")
+        matches!(label, "election" | "name" | "job_name" | "group" | "version" | "operation")
             || metric == "bellwether_http_requests_total"
     };
     for family in all_metrics().registry.gather() {
@@ -95,7 +95,7 @@ fn the_pages_have_every_value_of_a_label() {
 }
 
 #[test]
-fn the_runbooks_explain_every_reason_not_to_lead_and_every_code_of_etcd() {
+fn the_runbook_explains_every_reason_not_to_lead_and_every_code_of_etcd() {
     assert_eq!(first_column("Reasons not to lead"), NotLeading::VARIANTS.iter().copied().collect());
     assert_eq!(first_column("etcd"), CallErrorKind::VARIANTS.iter().copied().collect());
 }
