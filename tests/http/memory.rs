@@ -92,9 +92,9 @@ mod soak {
     /// The limit of a listener's connections, and that of waiting requests.
     const CONNECTIONS: usize = 1024;
 
-    /// The number in the last column of this row of the manual's table, in bytes.
+    /// The number in the last column of this row of the documented table, in bytes.
     fn documented(row: &str) -> Result<u64> {
-        let page = include_str!("../../docs/benchmarks.md");
+        let page = include_str!("../../benches/README.md");
         let line = page.lines().find(|line| line.starts_with(&format!("| {row}"))).context("there is no such row")?;
         Ok(line.rsplit('|').nth(1).context("the row has no cells")?.trim().parse::<u64>()? << 20)
     }

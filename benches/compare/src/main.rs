@@ -1,7 +1,7 @@
 //! `make bench`: Bellwether and its peers, measured side by side in one run.
 //!
-//! benches/compare/methods.md and, in short, docs/benchmarks.md describe each method by hand, with its intervals and
-//! amounts. Change them together with the code.
+//! benches/compare/methods.md and, in short, docs/benchmarks.md and benches/README.md describe each method by hand,
+//! with its intervals and amounts. Change them together with the code.
 
 mod amounts;
 mod api_load;
@@ -68,7 +68,7 @@ fn main() -> Result<()> {
     let folder = args.results_file().parent().context("the results are in no folder")?;
     eprintln!("The report is in {}", report::write(folder, &results)?.display());
     if args.is_for_docs() {
-        page::write(Path::new("docs/benchmarks.md"), &results)?;
+        page::write(Path::new("."), &results)?;
     }
     Ok(())
 }

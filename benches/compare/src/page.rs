@@ -1,4 +1,5 @@
-//! Writes the short tables into docs/benchmarks.md, and its plots beside it. The rest of that page is written by hand.
+//! Writes the short tables into the pages of benchmarks, and the plots into docs. The rest of each page is written by
+//! hand, and its markers decide which tables it gets.
 
 use std::fs;
 use std::path::Path;
@@ -9,25 +10,33 @@ use crate::markdown::{MARKER, unpadded};
 use crate::results::Results;
 use crate::{page_plots, page_tables};
 
-/// The line after each table of the page.
+const PAGES: [&str; 2] = ["docs/benchmarks.md", "benches/README.md"];
+/// The line after each table of a page.
 const END: &str = "<!-- end -->\n";
 
-/// Replaces the tables of this page.
+/// Replaces the tables and the plots in the repository at `root`.
 ///
 /// # Errors
-/// When the results are not those of a whole run, or the page cannot be written.
-pub fn write(page: &Path, results: &Results) -> Result<()> {
-    let cannot_write = || format!("cannot write {}", page.display());
+/// When the results are not those of a whole run, or a page cannot be written.
+pub fn write(root: &Path, results: &Results) -> Result<()> {
     let tables = page_tables::all(results).filter(|_| !results.quick);
-    let tables = tables.with_context(|| format!("{} needs a whole run: run make bench", page.display()))?;
-    let text = filled(&fs::read_to_string(page).with_context(cannot_write)?, tables)?;
-    for (name, svg) in page_plots::all(results)? {
-        fs::write(page.with_file_name(name), svg).with_context(|| format!("cannot write {name}"))?;
+    let mut tables = tables.context("the documentation needs a whole run: run make bench")?;
+    let mut files = Vec::new();
+    for page in PAGES {
+        let old = fs::read_to_string(root.join(page)).with_context(|| format!("cannot read {page}"))?;
+        files.push((page.to_owned(), filled(&old, &mut tables)?));
     }
-    fs::write(page, text).with_context(cannot_write)
+    let left: Vec<&str> = tables.iter().map(|(name, _)| *name).collect();
+    ensure!(left.is_empty(), "no page has a marker for {left:?}");
+    files.extend(page_plots::all(results)?.into_iter().map(|(name, svg)| (format!("docs/{name}"), svg)));
+    for (file, text) in files {
+        fs::write(root.join(&file), text).with_context(|| format!("cannot write {file}"))?;
+    }
+    Ok(())
 }
 
-fn filled(page: &str, mut tables: Vec<(&str, String)>) -> Result<String> {
+/// Takes the tables that this page has markers for.
+fn filled(page: &str, tables: &mut Vec<(&str, String)>) -> Result<String> {
     let mut parts = page.split(MARKER);
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -37,41 +46,58 @@ fn filled(page: &str, mut tables: Vec<(&str, String)>) -> Result<String> {
         let place = place.with_context(|| format!("there is no table for the marker {name:?}"))?;
         text.extend([MARKER, name, " -->\n", &unpadded(&tables.remove(place).1), "\n", END, by_hand]);
     }
-    let left: Vec<&str> = tables.iter().map(|(name, _)| *name).collect();
-    ensure!(left.is_empty(), "the page has no marker for {left:?}");
     Ok(text)
 }
 
 #[cfg(test)]
 mod tests {
+    use tempfile::TempDir;
+
     use super::*;
     use crate::fake;
 
-    const PAGE: &str = include_str!("../../../docs/benchmarks.md");
+    const TEXTS: [&str; 2] = [include_str!("../../../docs/benchmarks.md"), include_str!("../../README.md")];
 
-    #[test]
-    fn the_page_has_a_marker_for_each_table_and_no_other() {
-        let tables = || page_tables::all(&fake::results()).unwrap();
-        let titles = |page: &str| -> Vec<String> {
-            page.split(MARKER).skip(1).flat_map(|part| part.lines().take(2)).map(str::to_owned).collect()
-        };
-        assert_eq!(titles(&filled(PAGE, tables()).unwrap()), titles(PAGE));
-        assert!(filled("", tables()).is_err());
-        assert!(filled(&format!("{PAGE}{MARKER}other -->\n{END}"), tables()).is_err());
+    fn repository(texts: [&str; 2]) -> TempDir {
+        let root = TempDir::new().unwrap();
+        for (page, text) in PAGES.into_iter().zip(texts) {
+            let path = root.path().join(page);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        root
+    }
+
+    fn read(root: &TempDir) -> [String; 2] {
+        PAGES.map(|page| fs::read_to_string(root.path().join(page)).unwrap())
     }
 
     #[test]
-    fn a_quick_or_partial_run_leaves_the_page_as_it_is() {
-        let page = tempfile::NamedTempFile::new().unwrap();
-        fs::write(&page, PAGE).unwrap();
+    fn the_pages_have_a_marker_for_each_table_and_no_other() {
+        let titles = |page: &str| -> Vec<String> {
+            page.split(MARKER).skip(1).flat_map(|part| part.lines().take(2)).map(str::to_owned).collect()
+        };
+        let root = repository(TEXTS);
+        write(root.path(), &fake::results()).unwrap();
+        assert_eq!(read(&root).map(|page| titles(&page)), TEXTS.map(titles));
+
+        let with_other = format!("{}{MARKER}other -->\n{END}", TEXTS[1]);
+        for wrong in ["", with_other.as_str()] {
+            assert!(write(repository([TEXTS[0], wrong]).path(), &fake::results()).is_err());
+        }
+    }
+
+    #[test]
+    fn a_quick_or_partial_run_leaves_the_pages_as_they_are() {
+        let root = repository(TEXTS);
         let whole = fake::results;
         for results in [
             Results { quick: true, ..whole() },
             Results { locks: None, ..whole() },
             Results { port: vec![], ..whole() },
         ] {
-            assert!(write(page.path(), &results).unwrap_err().to_string().contains("needs a whole run"));
-            assert_eq!(fs::read_to_string(&page).unwrap(), PAGE);
+            assert!(write(root.path(), &results).unwrap_err().to_string().contains("needs a whole run"));
+            assert_eq!(read(&root), TEXTS);
         }
     }
 }
