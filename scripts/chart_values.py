@@ -19,33 +19,59 @@ from typing import Any
 
 import yaml
 
+# The values that most releases set, and what for.
+COMMON = {
+    "image.registry": "The registry to which you have pushed the sidecar's image",
+    "containers": "Your application, written as in a pod spec",
+    "replicas": "The number of pods",
+    "restrictContainers": "Set it to false if your image runs as root",
+    "etcd.endpoints": "The client URLs of your etcd",
+    "etcd.tls": "The Secrets with etcd's CA certificate and your client certificate",
+    "etcd.auth.existingSecret": "The Secret with your etcd user and its password",
+    "lock.kind": "Set it to lease or postgres if you have no etcd",
+    "exec.container": "The container whose unchanged program is to run only on the leader",
+    "appHealth.target": "A URL that your application must respond to in order to lead",
+    "metrics.podMonitor.enabled": "Let the Prometheus Operator scrape the sidecars",
+    "metrics.prometheusRule.enabled": "Install the alerts",
+}
 HEADER = """\
-# This chart installs your containers together with Bellwether's leader-election sidecar. The sections from `image` on configure the
-# sidecar. The library chart bellwether-lib, which adds the sidecar to your own chart, has the same sections.
-# `make generate` writes this file from the library's values.yaml and from values.own.yaml.
-
+# This chart installs your containers together with Bellwether's leader-election sidecar. Most releases set only these values:
+#
+{common}#
+# `make generate` writes this file from values.own.yaml and from the values.yaml of the library chart bellwether-lib.
 """
 PAGE = Path("docs/values.md")
 PAGE_HEADER = """\
 # Chart values
 
-This page lists the Helm values of both charts. The chart [bellwether](../charts/bellwether/README.md) installs your containers together
+Most releases set only these values. [Deploy with Helm](kubernetes.md#install) has a complete example.
+
+| Key | What to set |
+|---|---|
+{common}
+The tables below list all values of both charts. The chart [bellwether](../charts/bellwether/README.md) installs your containers together
 with the sidecar. The library chart [bellwether-lib](../charts/bellwether-lib/README.md) adds the sidecar to your own chart, and has the
 same keys, except those marked †, and the same defaults, unless a description says otherwise. Both charts reject unknown keys and values
 that contradict each other.
 
 "Default:" in a description says what applies if you leave the value empty. A default shown as … is too long for the table. You find it
-in [values.yaml](../charts/bellwether/values.yaml), whose comments also explain many values in more detail. `make generate` writes this
-page from those comments.
+in [values.yaml](../charts/bellwether/values.yaml), whose comments also explain many values in more detail. The *full name* is
+`<release>-<chart>`, such as `demo-bellwether`, or the `name` that you pass to the library chart. [The glossary](glossary.md) explains the
+other terms.
+"""
+PAGE_FOOTER = """
+## Global values
 
-The descriptions use these terms, and [the glossary](glossary.md) explains the others:
+`global.imageRegistry` is the registry for the charts' own images, unless you set a registry for an image. It never applies to your
+containers. `global.imagePullSecrets` adds image pull Secrets to all pods.
 
-* The *full name* is the name after which the chart names its objects: `<release>-<chart>`, such as `demo-bellwether`, or the `name` that
-  you pass to the library chart.
-* The *leader lock* is the record that the leader holds and keeps renewing. It is kept in the *store*: etcd, a Lease or PostgreSQL.
-* The [*deputy*](deputy.md) is a standby replica that watches the leader, and releases the leader lock once the leader has been silent
-  for the failover time. If leader and deputy fail together, the other replicas must wait for `timings.leaseTtl`.
-* [*Named locks*](named-locks.md) are distributed locks for your application, and [*shards*](shards.md) divide its work among replicas.
+## Templates in values
+
+A value that names an address or a Secret can be a template, as in `etcd.endpoints: ["http://{{{{ .Release.Name }}}}-etcd:2379"]`. These are the
+values whose key ends in {templates},
+the two global values, and the references to Secrets in variables and volumes. All other texts stay as you wrote them.
+
+## Values that are null
 
 A value that is `null`, or a key with nothing after it, counts as not set. A list is then empty, and any other value has its default. An
 entry of a map that is `null`, such as a label or `sidecar.resources.limits`, is left out. These values are exceptions:
@@ -58,32 +84,29 @@ entry of a map that is `null`, such as a label or `sidecar.resources.limits`, is
 * `null` gives `networkPolicy.apiServerPorts` and `networkPolicy.postgresPorts` their defaults, because they cannot be empty.
 
 Helm 4 ignores a `null` for a subchart in the parent chart's own `values.yaml`, so the default applies there. Write `false` or `[]` instead.
-
-A value that names an address or a Secret can be a template, as in `etcd.endpoints: ["http://{{{{ .Release.Name }}}}-etcd:2379"]`. These are the
-values whose key ends in {templates},
-the two global values below, and the references to Secrets in variables and volumes. All other texts stay as you wrote them.
-
-Both charts also read two global values. `global.imageRegistry` is the registry for the charts' own images, unless you set a registry for
-an image. It never applies to your containers. `global.imagePullSecrets` adds image pull Secrets to all pods.
 """
-# The first key of each section of the page, and its heading.
+# The first key of each section, and its heading on the page. The page and the application chart's values.yaml have this order, in
+# which the common values come first.
 SECTIONS = {
-    "nameOverride": "Names and workload",
-    "containers": "Your containers and pods",
-    "networkPolicy": "NetworkPolicy",
-    "image": "Sidecar image",
-    "election": "Election and store",
     "etcd": "etcd",
-    "postgres": "PostgreSQL",
-    "timings": "Timings and fast failover",
-    "label": "Pod label",
-    "http": "Sidecar",
+    "lock": "Store",
+    "image": "Sidecar image",
+    "replicas": "Your containers and pods",
     "exec": "Singleton process",
+    "appHealth": "Health check",
+    "metrics": "Monitoring",
+    "postgres": "PostgreSQL",
+    "election": "Election",
+    "timings": "Timings and fast failover",
+    "nameOverride": "Names and workload",
+    "label": "Pod label",
+    "http": "Sidecar's ports",
+    "stateDir": "Sidecar's container",
     "serviceAccount": "Permissions",
     "leaderPort": "Routing",
+    "networkPolicy": "NetworkPolicy",
     "podDisruptionBudget": "Node drains",
     "test": "Helm test",
-    "metrics": "Monitoring",
 }
 # Longer lists and maps would make the table too wide.
 LONGEST_DEFAULT = 30
@@ -297,19 +320,37 @@ def page(application: dict[str, Entry], library: dict[str, Entry]) -> str:
         rows.append("| " + " | ".join(cell.replace("|", r"\|") for cell in cells) + " |\n")
     exceptions: Any = {"switches": SWITCHES, "removed": REMOVED, "beside": SWITCHES_BESIDE_A_NAME, "kept": KEEP_NULLS,
                        "templates": TEMPLATES}
-    return PAGE_HEADER.format(**{name: listed(paths) for name, paths in exceptions.items()}) + "".join(rows)
+    header = PAGE_HEADER.format(common="".join(f"| `{key}` | {purpose} |\n" for key, purpose in COMMON.items()))
+    return header + "".join(rows) + PAGE_FOOTER.format(**{name: listed(paths) for name, paths in exceptions.items()})
+
+
+def in_sections(values: dict[str, Entry]) -> dict[str, Entry]:
+    """Sorts the sections. A key that begins no section stays behind the key before it."""
+    sections: dict[str, dict[str, Entry]] = {first: {} for first in SECTIONS}
+    section: dict[str, Entry] = {}
+    for key, entry in values.items():
+        section = sections.get(key, section)
+        section[key] = entry if section or entry.above[:1] == ["\n"] else Entry(["\n", *entry.above], entry.lines)
+    return {key: entry for section in sections.values() for key, entry in section.items()}
+
+
+def values_header(values: dict[str, Entry]) -> str:
+    paths = [f"{path}." for path, _ in described(values)]
+    if unknown := [key for key in COMMON if not any(path.startswith(f"{key}.") for path in paths)]:
+        raise SystemExit(f"COMMON has {unknown}, which the chart lacks")
+    return HEADER.format(common="".join(f"#   {key:32}{purpose}\n" for key, purpose in COMMON.items()))
 
 
 def write(root: Path) -> None:
     library, application = root / "charts/bellwether-lib", root / "charts/bellwether"
     theirs, own = read(library / "values.yaml"), read(application / "values.own.yaml")
     schema = write_schema(library, json.loads((library / "values.schema.json").read_text()), theirs)
-    # The chart's own sections come first, because most users change those.
     first = {key: entry for key, entry in own.items() if key not in theirs}
     rest = {key: entry for key, entry in merged(theirs, own).items() if key in theirs}
-    (application / "values.yaml").write_text("".join([HEADER, *as_lines(first), "\n", *as_lines(rest)]))
+    values = in_sections(first | rest)
+    (application / "values.yaml").write_text("".join([values_header(values), *as_lines(values)]))
     own_schema = json.loads((application / "values.own.schema.json").read_text())
     own_schema = write_schema(application, merged_schema(schema, own_schema) | {"title": own_schema["title"]}, first | rest)
     write_rules(library, "bellwether.valueRules", schema, theirs)
     write_rules(application, "bellwether.app.valueRules", own_schema, first | rest)
-    (root / PAGE).write_text(page(first | rest, theirs))
+    (root / PAGE).write_text(page(values, theirs))

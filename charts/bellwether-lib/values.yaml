@@ -230,7 +230,7 @@ appHealth:
   startGrace: ""
 
 # The sidecar saves its lease and term in a state directory. If its container restarts, for example after a crash or an OOM kill, and is
-# back within the lease TTL, the same pod continues to lead in the same term: docs/state-dir.md.
+# back before a standby takes over, the same pod continues to lead in the same term: docs/state-dir.md.
 stateDir:
   # -- Save the leader's state in a volume, so that a quick restart of the sidecar container causes no failover
   # The volume is an in-memory emptyDir that only the sidecar mounts, so `kubectl drain` needs `--delete-emptydir-data`.

@@ -29,6 +29,7 @@ workload:
   # The election does not depend on the order, so the pods need not wait for each other.
   podManagementPolicy: Parallel
   # -- Templates of the PersistentVolumeClaims that each pod of a StatefulSet gets
+  # Kubernetes cannot change this in an existing StatefulSet, so uninstall the release first.
   volumeClaimTemplates: []
   # -- Whether a StatefulSet keeps its PersistentVolumeClaims when it is deleted (`whenDeleted`) or scaled down (`whenScaled`)
   persistentVolumeClaimRetentionPolicy: {}

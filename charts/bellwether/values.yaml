@@ -1,43 +1,133 @@
-# This chart installs your containers together with Bellwether's leader-election sidecar. The sections from `image` on configure the
-# sidecar. The library chart bellwether-lib, which adds the sidecar to your own chart, has the same sections.
-# `make generate` writes this file from the library's values.yaml and from values.own.yaml.
+# This chart installs your containers together with Bellwether's leader-election sidecar. Most releases set only these values:
+#
+#   image.registry                  The registry to which you have pushed the sidecar's image
+#   containers                      Your application, written as in a pod spec
+#   replicas                        The number of pods
+#   restrictContainers              Set it to false if your image runs as root
+#   etcd.endpoints                  The client URLs of your etcd
+#   etcd.tls                        The Secrets with etcd's CA certificate and your client certificate
+#   etcd.auth.existingSecret        The Secret with your etcd user and its password
+#   lock.kind                       Set it to lease or postgres if you have no etcd
+#   exec.container                  The container whose unchanged program is to run only on the leader
+#   appHealth.target                A URL that your application must respond to in order to lead
+#   metrics.podMonitor.enabled      Let the Prometheus Operator scrape the sidecars
+#   metrics.prometheusRule.enabled  Install the alerts
+#
+# `make generate` writes this file from values.own.yaml and from the values.yaml of the library chart bellwether-lib.
 
-# -- Replaces `<chart>` in the full name, `<release>-<chart>`. This also renames the election, unless `election.name` is set
-nameOverride: ""
-# -- Replaces the full name, after which the chart names its objects. This also renames the election, unless `election.name` is set
-# If you change either override later, set `election.name` to the old full name, so that old and new pods stay in one election.
-fullnameOverride: ""
-# -- Additional labels for every object that the chart creates
-commonLabels: {}
+# The connection to etcd, if `lock.kind` is `etcd` or `queue`: docs/etcd.md.
+etcd:
+  # -- Up to 16 client URLs of the members of one etcd cluster, either all `http` or all `https`
+  # For example `[https://etcd-0.etcd:2379, …]`.
+  endpoints: []
+  tls:
+    # The certificate of the CA that signed etcd's certificates. With `https` endpoints, set one of `existingSecret`, `existingConfigMap`
+    # and `file`.
+    ca:
+      # -- Secret with the CA certificate that verifies etcd. `https` endpoints need a CA certificate
+      existingSecret: ""
+      # -- ConfigMap with the CA certificate that verifies etcd, as an alternative to a Secret
+      existingConfigMap: ""
+      # -- Key of etcd's CA certificate in the Secret or ConfigMap
+      key: ca.crt
+      # -- Path of etcd's CA certificate in the sidecar container, as an alternative to a Secret or ConfigMap
+      # Mount it with `sidecar.extraVolumeMounts`, for example from a CSI driver.
+      file: ""
+    # The sidecar's client certificate, for mTLS. It may be in the same Secret as the CA certificate, as with cert-manager.
+    client:
+      # -- Secret with the client certificate and private key for mTLS to etcd
+      existingSecret: ""
+      # -- Key of the client certificate in the Secret `etcd.tls.client.existingSecret`
+      certKey: tls.crt
+      # -- Key under which the Secret `etcd.tls.client.existingSecret` holds the private key
+      keyKey: tls.key
+      # -- Path of the etcd client certificate in the sidecar container, as an alternative to a Secret
+      certFile: ""
+      # -- Path of the private key for `etcd.tls.client.certFile` in the sidecar container
+      keyFile: ""
+    # -- Host name that etcd's server certificate must contain. Default: the host of each endpoint
+    serverName: ""
+  # The login, if etcd has authentication enabled. The user needs read and write permission on the lock key and the keys below it:
+  # docs/etcd.md#permissions.
+  auth:
+    # -- Secret with the password with which the sidecar logs in to etcd, and with the user name unless `etcd.auth.user` is set
+    existingSecret: ""
+    # -- Key of the user name in the Secret `etcd.auth.existingSecret`
+    userKey: username
+    # -- Key of the password in the Secret `etcd.auth.existingSecret`
+    passwordKey: password
+    # -- etcd user name, if it is not in the Secret. The password comes from `etcd.auth.existingSecret` or `etcd.auth.passwordFile`
+    user: ""
+    # -- Path of the file with the password of `etcd.auth.user`, in the sidecar container
+    passwordFile: ""
+  # The trial etcd is a single member without TLS or a password, only for trying Bellwether out. No replica leads while its pod is down.
+  # A NetworkPolicy admits only the pods of its namespace, except with `hostNetwork`.
+  trial:
+    # -- Install a single-member trial etcd if the store is etcd and `etcd.endpoints` is empty. Do not use it in production
+    enabled: false
+    image:
+      # -- Registry of the trial etcd's image. Default: `global.imageRegistry`, else the registry in `etcd.trial.image.repository`
+      registry: ""
+      # -- Repository of the trial etcd's image
+      # The default includes a registry, which `registry` replaces.
+      repository: quay.io/coreos/etcd
+      # -- Tag of the trial etcd's image. Use at least 3.5.32, or at least 3.6.12 in the 3.6 series
+      tag: v3.5.32
+      # -- Digest of the trial etcd's image (`sha256:…`). Overrides the tag
+      digest: ""
+      # -- Pull policy of the trial etcd's image: `Always`, `IfNotPresent` or `Never`
+      pullPolicy: IfNotPresent
+    persistence:
+      # -- Keep the trial etcd's data in a PersistentVolumeClaim. If false, the data is lost with etcd's pod. Default: `true`
+      # To change this after installation, you must stop all pods: docs/kubernetes.md#the-trial-etcd.
+      enabled: null
+      # -- Size of the trial etcd's PersistentVolumeClaim, or of its emptyDir without persistence
+      size: 1Gi
+      # -- StorageClass of the trial etcd's volume. Default: the cluster's default StorageClass
+      storageClassName: ""
+    # -- IP address on which the trial etcd listens. With `0.0.0.0`, etcd accepts IPv6 connections too
+    listenHost: 0.0.0.0
+    # -- Resource requests and limits of the trial etcd
+    resources:
+      requests:
+        cpu: 50m
+        memory: 64Mi
+      limits:
+        memory: 256Mi
+    # -- Node selector of the trial etcd's pod
+    nodeSelector: {}
+    # -- Tolerations of the trial etcd's pod
+    tolerations: []
 
-workload:
-  # -- Workload to create: `Deployment`, `StatefulSet`, or `None` if you add the sidecar to an existing workload
-  # With `None`, the release provides the RBAC permissions, the policies and the leader's Service: docs/injection.md. The chart
-  # then creates no PodDisruptionBudget, and rejects values that configure its own pods.
-  kind: Deployment
-  # -- Annotations of the Deployment or StatefulSet
-  annotations: {}
-  # -- `strategy` of the Deployment, or `updateStrategy` of the StatefulSet. Default: a rolling update of one pod at a time
-  # By default, a Deployment starts the new pod first. With `hostNetwork` it removes the old pod first, because that pod occupies the
-  # ports.
-  strategy: {}
-  # -- Seconds for which a new pod must be ready before a rollout counts it as available
-  minReadySeconds: 0
-  # -- Number of old revisions that the Deployment or StatefulSet keeps for rollbacks
-  revisionHistoryLimit: 3
-  # -- Whether a StatefulSet starts its pods all at once (`Parallel`) or one after another (`OrderedReady`)
-  # The election does not depend on the order, so the pods need not wait for each other.
-  podManagementPolicy: Parallel
-  # -- Templates of the PersistentVolumeClaims that each pod of a StatefulSet gets
-  volumeClaimTemplates: []
-  # -- Whether a StatefulSet keeps its PersistentVolumeClaims when it is deleted (`whenDeleted`) or scaled down (`whenScaled`)
-  persistentVolumeClaimRetentionPolicy: {}
+lock:
+  # -- Store of the leader lock: `etcd`, `lease`, `postgres` or `queue`. Stop all pods before you change it, or two replicas could lead
+  # `etcd` uses a key in etcd. `lease` uses a Kubernetes Lease, which is as available as the API server. `postgres` uses a row in
+  # PostgreSQL. With `queue`, the oldest etcd key under `election.lockKey` leads, so that Go programs and `etcdctl elect` can join the
+  # election. All replicas must use the same store: docs/stores.md. The chart refuses `etcd` and `queue` until you name an etcd.
+  kind: etcd
+  # -- Name of the Lease object in the release's namespace, with `lock.kind: lease`. Default: the name of the election
+  leaseName: ""
+  flowSchema:
+    # -- Create a FlowSchema, so that a busy API server gives priority to the sidecars. Needs `lock.kind: lease` and Kubernetes 1.29
+    # The sidecars get the priority of the control plane's own leader elections. The chart omits the FlowSchema on older versions. To
+    # install it, you need permission to create cluster-scoped objects.
+    enabled: false
 
-injection:
-  # -- Inject the sidecar into new pods that have the election's label. Needs `workload.kind: None` and Kubernetes 1.36
-  # The chart creates a MutatingAdmissionPolicy for this namespace, so you need permission to create cluster-scoped objects. Kubernetes
-  # 1.34 and 1.35 have such policies behind a feature gate.
-  enabled: false
+image:
+  # -- Registry of the sidecar image. Default: `global.imageRegistry`, else the registry that the chart was published to, if any
+  # The chart's own registry is used only with the default `repository`. A chart from a clone has no registry, so build and push the image
+  # yourself: docs/install.md#your-own-image.
+  registry: ""
+  # -- Repository of the sidecar image. It may begin with a registry, as in `registry.example.com:5000/bellwether`
+  repository: bellwether
+  # -- Tag of the sidecar image, optionally followed by `@` and a digest. Default: the Bellwether version that the chart was made for
+  tag: ""
+  # -- Digest of the sidecar image (`sha256:…`). Overrides the tag
+  digest: ""
+  # -- Pull policy of the sidecar image: `Always`, `IfNotPresent` or `Never`
+  pullPolicy: IfNotPresent
+  # -- Image pull Secrets, each as `{name: …}`. The chart adds those of `global.imagePullSecrets`
+  pullSecrets: []
 
 # -- Number of replicas. Set it to `null` if an autoscaler manages the number
 # A single replica has no standby that could take over. Two are enough for a failover. With three, a standby remains while a node is
@@ -149,168 +239,94 @@ runtimeClassName: ""
 # `enableServiceLinks: true`, the sidecar takes the variables of a Service whose name begins with "bellwether" for its settings.
 extraPodSpec: {}
 
-networkPolicy:
-  # -- Create NetworkPolicies that allow only DNS, traffic between the sidecars, and what the other `networkPolicy` values permit
-  # The policies cover the replicas and the trial etcd, and need a network plugin that enforces them. Kubelets can always connect. Write
-  # peers as in the `from` and `to` of a NetworkPolicy: `[{namespaceSelector: {…}}]`.
-  enabled: false
-  # -- NetworkPolicy peers that may scrape the sidecar's metrics. Default: none
-  telemetryFrom: []
-  # -- NetworkPolicy peers that may connect to your containers' ports and to `leaderPort.port`. Default: any source
-  appFrom: []
-  # -- NetworkPolicy peers to which the pods may connect on etcd's ports. Default: any destination, or the trial etcd if it is installed
-  # Only the ports in `etcd.endpoints` are allowed, so a Service in front of etcd must have the same `port` and `targetPort`.
-  etcdTo: []
-  # -- NetworkPolicy peers to which the pods may connect on PostgreSQL's ports. Default: any destination
-  postgresTo: []
-  # -- PostgreSQL ports to which the pods may connect, in addition to the ports in `postgres.url` or `PGPORT`
-  # Add your port if the URL is in a Secret, and the `targetPort` of a Service in front of the database. 6432 is PgBouncer's port.
-  postgresPorts: [5432, 6432]
-  # -- Addresses at which the pods may reach the Kubernetes API server, as `ipBlock` peers. Default: any destination
-  apiServerTo: []
-  # -- API server ports to which the pods may connect. List both the `port` and the `targetPort` of the Service `kubernetes`
-  apiServerPorts: [443, 6443]
-  # -- Additional ingress rules for the pods' NetworkPolicy
-  extraIngress: []
-  # -- Additional egress rules for the pods' NetworkPolicy, for example for the connections that your application opens
-  # Add a rule for DNS if it does not use port 53. OpenShift uses 5353.
-  extraEgress: []
+# Runs an unchanged program active-passive, without rebuilding its image: docs/exec-kubernetes.md. Bellwether then runs in the program's
+# container instead of a sidecar, so the program can read Bellwether's credentials. `sidecar.name`, `sidecar.resources` and
+# `sidecar.securityContext` apply to the init container that copies the binary.
+exec:
+  # -- Name of the container whose program runs only on the leader, under `bellwether exec`. The container must set `command`
+  container: ""
+  # -- Which processes get SIGTERM first in a planned stop: only the program (`mixed`), or its process `group`. Default: `mixed`
+  # With a drain timeout of 4s or less, the default is `group`. Also use `group` for a shell script that traps SIGTERM, but does not
+  # pass it on to its program.
+  killMode: ""
+  # -- Whether the leader restarts a program that has exited: `never`, `on-failure` or `always`. Default: `never`
+  # With `never`, another replica takes over, and Kubernetes restarts the container as a standby.
+  restart: ""
 
-image:
-  # -- Registry of the sidecar image. Default: `global.imageRegistry`, else the registry that the chart was published to, if any
-  # The chart's own registry is used only with the default `repository`. A chart from a clone has no registry, so build and push the image
-  # yourself: docs/install.md#your-own-image.
-  registry: ""
-  # -- Repository of the sidecar image. It may begin with a registry, as in `registry.example.com:5000/bellwether`
-  repository: bellwether
-  # -- Tag of the sidecar image, optionally followed by `@` and a digest. Default: the Bellwether version that the chart was made for
-  tag: ""
-  # -- Digest of the sidecar image (`sha256:…`). Overrides the tag
-  digest: ""
-  # -- Pull policy of the sidecar image: `Always`, `IfNotPresent` or `Never`
-  pullPolicy: IfNotPresent
-  # -- Image pull Secrets, each as `{name: …}`. The chart adds those of `global.imagePullSecrets`
-  pullSecrets: []
+# A replica leads only while its application is healthy, and releases the leader lock when the application has exited: docs/health.md. If
+# `target` is empty, a sidecar can lead even though its application is dead.
+appHealth:
+  # -- Health check that a replica must pass to lead: `pod` (its containers are running), a URL to probe, or `""` for no check
+  # With `pod`, the sidecar reads its pod's status from the API server. A pod with a missing image or in a crash loop does not lead, and
+  # ready pods are preferred as the next leader. A leader that has become unready hands over to a ready pod. `pod?prefer-ready=false`
+  # turns the preference and the handover off. With `pod?ready=true`, only a pod whose containers are ready can lead. Join both options
+  # with `&`.
+  # `pod` needs an API token, which the sidecar gets with `label.enabled` or `lock.kind: lease`. If neither is set, or with
+  # `election.neverLead`, the default `pod` checks nothing. With `containers` or any option, as in `pod?prefer-ready=true`, the sidecar
+  # always gets a token, and a Role that can read pods.
+  # To probe the application, use `http://localhost:8080/healthz`, `tcp://localhost:5432`, `unix:<socket>?path=/healthz` or `file:<path>`.
+  # A socket or file needs a volume that both containers mount. `exec:<command>` needs a shell, which the sidecar image does not have.
+  target: pod
+  # -- Names of the containers that must run for `target: pod`, so that a crashing log shipper does not count. Default: all containers
+  containers: []
+  # -- Time between health probes of your application. Default: `2s`
+  # This value and the following ones apply to probes, not to `target: pod`.
+  interval: ""
+  # -- Timeout of one health probe, at most `appHealth.interval`. Default: `1s`
+  timeout: ""
+  # -- Number of consecutive failed probes after which the application counts as unhealthy
+  failures: 3
+  # -- Number of consecutive successful probes after which the application counts as healthy
+  successes: 1
+  # -- Time for the application to become healthy at startup, during which failed probes do not count. Default: `30s`
+  startGrace: ""
 
-election:
-  # -- Name of the leader election, which must be a valid label value. Default: the full name, such as `demo-bellwether`
-  name: ""
-  # -- Namespace under which etcd or PostgreSQL stores the election. Leave it empty with a Lease. Default: the pod's namespace
-  # If several Kubernetes clusters share an etcd or a database, give each cluster its own value. Otherwise, releases with the same
-  # namespace and name elect one leader across all the clusters.
-  namespace: ""
-  # -- etcd key of the leader lock, if `lock.kind` is `etcd` or `queue`. Default: `/bellwether/<namespace>/<election>`
-  lockKey: ""
-  # -- Number that keeps fencing tokens increasing. Raise it, with all sidecars stopped, after you restore, wipe or replace the store
-  # A restored store can repeat a term (fencing token), but the pair (epoch, term) still increases: docs/stores.md#a-restored-store.
-  epoch: 0
-  # -- Make the sidecars observers, which report who the leader is but never become leader themselves
-  neverLead: false
-  # -- Priority of this release's replicas, 0 to 1000, in an election that spans several releases. A higher one is preferred as leader
-  # Priority decides who acquires a free leader lock only among pods of the same revision. To prefer one release over another, also set
-  # `preferAfter`.
-  priority: 0
-  # -- Switch leadership to a replica with a higher `election.priority` once that replica has been ready this long. Default: never
-  # For example `5m`. Set it in all releases of the election.
-  preferAfter: ""
-
-lock:
-  # -- Store of the leader lock: `etcd`, `lease`, `postgres` or `queue`. Stop all pods before you change it, or two replicas could lead
-  # `etcd` uses a key in etcd. `lease` uses a Kubernetes Lease, which is as available as the API server. `postgres` uses a row in
-  # PostgreSQL. With `queue`, the oldest etcd key under `election.lockKey` leads, so that Go programs and `etcdctl elect` can join the
-  # election. All replicas must use the same store: docs/stores.md. The chart refuses `etcd` and `queue` until you name an etcd.
-  kind: etcd
-  # -- Name of the Lease object in the release's namespace, with `lock.kind: lease`. Default: the name of the election
-  leaseName: ""
-  flowSchema:
-    # -- Create a FlowSchema, so that a busy API server gives priority to the sidecars. Needs `lock.kind: lease` and Kubernetes 1.29
-    # The sidecars get the priority of the control plane's own leader elections. The chart omits the FlowSchema on older versions. To
-    # install it, you need permission to create cluster-scoped objects.
+metrics:
+  # -- Add the annotations `prometheus.io/scrape`, `prometheus.io/port` and `prometheus.io/path` to the pods
+  # With VictoriaMetrics, use `podMonitor` instead. Its usual scrape job for these annotations ignores init containers, which include
+  # native sidecars.
+  scrapeAnnotations: false
+  podMonitor:
+    # -- Create a PodMonitor that scrapes the sidecars. Needs the CRDs of the Prometheus Operator
     enabled: false
-
-# The connection to etcd, if `lock.kind` is `etcd` or `queue`: docs/etcd.md.
-etcd:
-  # -- Up to 16 client URLs of the members of one etcd cluster, either all `http` or all `https`
-  # For example `[https://etcd-0.etcd:2379, …]`.
-  endpoints: []
-  tls:
-    # The certificate of the CA that signed etcd's certificates. With `https` endpoints, set one of `existingSecret`, `existingConfigMap`
-    # and `file`.
-    ca:
-      # -- Secret with the CA certificate that verifies etcd. `https` endpoints need a CA certificate
-      existingSecret: ""
-      # -- ConfigMap with the CA certificate that verifies etcd, as an alternative to a Secret
-      existingConfigMap: ""
-      # -- Key of etcd's CA certificate in the Secret or ConfigMap
-      key: ca.crt
-      # -- Path of etcd's CA certificate in the sidecar container, as an alternative to a Secret or ConfigMap
-      # Mount it with `sidecar.extraVolumeMounts`, for example from a CSI driver.
-      file: ""
-    # The sidecar's client certificate, for mTLS. It may be in the same Secret as the CA certificate, as with cert-manager.
-    client:
-      # -- Secret with the client certificate and private key for mTLS to etcd
-      existingSecret: ""
-      # -- Key of the client certificate in the Secret `etcd.tls.client.existingSecret`
-      certKey: tls.crt
-      # -- Key under which the Secret `etcd.tls.client.existingSecret` holds the private key
-      keyKey: tls.key
-      # -- Path of the etcd client certificate in the sidecar container, as an alternative to a Secret
-      certFile: ""
-      # -- Path of the private key for `etcd.tls.client.certFile` in the sidecar container
-      keyFile: ""
-    # -- Host name that etcd's server certificate must contain. Default: the host of each endpoint
-    serverName: ""
-  # The login, if etcd has authentication enabled. The user needs read and write permission on the lock key and the keys below it:
-  # docs/etcd.md#permissions.
-  auth:
-    # -- Secret with the password with which the sidecar logs in to etcd, and with the user name unless `etcd.auth.user` is set
-    existingSecret: ""
-    # -- Key of the user name in the Secret `etcd.auth.existingSecret`
-    userKey: username
-    # -- Key of the password in the Secret `etcd.auth.existingSecret`
-    passwordKey: password
-    # -- etcd user name, if it is not in the Secret. The password comes from `etcd.auth.existingSecret` or `etcd.auth.passwordFile`
-    user: ""
-    # -- Path of the file with the password of `etcd.auth.user`, in the sidecar container
-    passwordFile: ""
-  # The trial etcd is a single member without TLS or a password, only for trying Bellwether out. No replica leads while its pod is down.
-  # A NetworkPolicy admits only the pods of its namespace, except with `hostNetwork`.
-  trial:
-    # -- Install a single-member trial etcd if the store is etcd and `etcd.endpoints` is empty. Do not use it in production
+    # -- Labels by which Prometheus selects the PodMonitor
+    labels: {}
+    # -- Annotations of the PodMonitor
+    annotations: {}
+    # -- Scrape interval of the PodMonitor. Default: the global setting of Prometheus
+    interval: ""
+    # -- Scrape timeout of the PodMonitor. Default: the global setting of Prometheus
+    scrapeTimeout: ""
+    # -- Relabelling rules that Prometheus applies to each target before it scrapes
+    relabelings: []
+    # -- Relabelling rules that Prometheus applies to the scraped samples
+    metricRelabelings: []
+  prometheusRule:
+    # -- Create a PrometheusRule with Bellwether's alerts. Needs the CRDs of the Prometheus Operator
     enabled: false
-    image:
-      # -- Registry of the trial etcd's image. Default: `global.imageRegistry`, else the registry in `etcd.trial.image.repository`
-      registry: ""
-      # -- Repository of the trial etcd's image
-      # The default includes a registry, which `registry` replaces.
-      repository: quay.io/coreos/etcd
-      # -- Tag of the trial etcd's image. Use at least 3.5.32, or at least 3.6.12 in the 3.6 series
-      tag: v3.5.32
-      # -- Digest of the trial etcd's image (`sha256:…`). Overrides the tag
-      digest: ""
-      # -- Pull policy of the trial etcd's image: `Always`, `IfNotPresent` or `Never`
-      pullPolicy: IfNotPresent
-    persistence:
-      # -- Keep the trial etcd's data in a PersistentVolumeClaim. If false, the data is lost with etcd's pod. Default: `true`
-      # To change this after installation, you must stop all pods: docs/kubernetes.md#the-trial-etcd.
-      enabled: null
-      # -- Size of the trial etcd's PersistentVolumeClaim, or of its emptyDir without persistence
-      size: 1Gi
-      # -- StorageClass of the trial etcd's volume. Default: the cluster's default StorageClass
-      storageClassName: ""
-    # -- IP address on which the trial etcd listens. With `0.0.0.0`, etcd accepts IPv6 connections too
-    listenHost: 0.0.0.0
-    # -- Resource requests and limits of the trial etcd
-    resources:
-      requests:
-        cpu: 50m
-        memory: 64Mi
-      limits:
-        memory: 256Mi
-    # -- Node selector of the trial etcd's pod
-    nodeSelector: {}
-    # -- Tolerations of the trial etcd's pod
-    tolerations: []
+    # -- Labels by which Prometheus selects the PrometheusRule
+    labels: {}
+    # -- Annotations of the PrometheusRule
+    annotations: {}
+    # -- Which elections the alerts cover: this release's (`election`), those in its namespace (`namespace`) or every one (`all`)
+    # To avoid duplicate alerts, enable the rules in only one release per namespace with `namespace`, and in only one release per
+    # Prometheus with `all`.
+    scope: election
+    # -- Names of the alerts to leave out, such as `[BellwetherNoDeputy]`
+    disabled: []
+    # -- Additional labels for every alert, such as `team`. A `severity` label here replaces the severity of every alert
+    alertLabels: {}
+    # -- URL at which you host the directory `docs/runbooks`, with a trailing slash. Each alert links to its runbook below this URL
+    # If empty, the links are relative and cannot be opened.
+    runbookUrlPrefix: ""
+  dashboard:
+    # -- Create a ConfigMap with a Grafana dashboard
+    enabled: false
+    # -- Labels by which Grafana discovers the dashboard's ConfigMap
+    labels:
+      grafana_dashboard: "1"
+    # -- Annotations of the dashboard's ConfigMap
+    annotations: {}
 
 # The connection to PostgreSQL, with `lock.kind: postgres`: docs/postgres.md. For other connection settings, such as a client certificate,
 # put psql's environment variables into `sidecar.extraEnv`.
@@ -337,6 +353,28 @@ postgres:
       existingConfigMap: ""
       # -- Key of PostgreSQL's CA certificate in the Secret or ConfigMap
       key: ca.crt
+
+election:
+  # -- Name of the leader election, which must be a valid label value. Default: the full name, such as `demo-bellwether`
+  name: ""
+  # -- Namespace under which etcd or PostgreSQL stores the election. Leave it empty with a Lease. Default: the pod's namespace
+  # If several Kubernetes clusters share an etcd or a database, give each cluster its own value. Otherwise, releases with the same
+  # namespace and name elect one leader across all the clusters.
+  namespace: ""
+  # -- etcd key of the leader lock, if `lock.kind` is `etcd` or `queue`. Default: `/bellwether/<namespace>/<election>`
+  lockKey: ""
+  # -- Number that keeps fencing tokens increasing. Raise it, with all sidecars stopped, after you restore, wipe or replace the store
+  # A restored store can repeat a term (fencing token), but the pair (epoch, term) still increases: docs/stores.md#a-restored-store.
+  epoch: 0
+  # -- Make the sidecars observers, which report who the leader is but never become leader themselves
+  neverLead: false
+  # -- Priority of this release's replicas, 0 to 1000, in an election that spans several releases. A higher one is preferred as leader
+  # Priority decides who acquires a free leader lock only among pods of the same revision. To prefer one release over another, also set
+  # `preferAfter`.
+  priority: 0
+  # -- Switch leadership to a replica with a higher `election.priority` once that replica has been ready this long. Default: never
+  # For example `5m`. Set it in all releases of the election.
+  preferAfter: ""
 
 # Write durations as 15s, 500ms or 1m30s. An empty value selects the default: docs/stores.md#timings. Before it installs anything, the
 # chart checks that keepaliveInterval + 2 × attemptTimeout + safetyMargin ≤ leaseTtl, and that answerValidity ≤ drainTimeout.
@@ -380,6 +418,44 @@ heartbeat:
   # traffic in that direction. The policy from `networkPolicy.enabled` allows heartbeats without this value.
   networkPolicy: []
 
+# -- Replaces `<chart>` in the full name, `<release>-<chart>`. This also renames the election, unless `election.name` is set
+nameOverride: ""
+# -- Replaces the full name, after which the chart names its objects. This also renames the election, unless `election.name` is set
+# If you change either override later, set `election.name` to the old full name, so that old and new pods stay in one election.
+fullnameOverride: ""
+# -- Additional labels for every object that the chart creates
+commonLabels: {}
+
+workload:
+  # -- Workload to create: `Deployment`, `StatefulSet`, or `None` if you add the sidecar to an existing workload
+  # With `None`, the release provides the RBAC permissions, the policies and the leader's Service: docs/injection.md. The chart
+  # then creates no PodDisruptionBudget, and rejects values that configure its own pods.
+  kind: Deployment
+  # -- Annotations of the Deployment or StatefulSet
+  annotations: {}
+  # -- `strategy` of the Deployment, or `updateStrategy` of the StatefulSet. Default: a rolling update of one pod at a time
+  # By default, a Deployment starts the new pod first. With `hostNetwork` it removes the old pod first, because that pod occupies the
+  # ports.
+  strategy: {}
+  # -- Seconds for which a new pod must be ready before a rollout counts it as available
+  minReadySeconds: 0
+  # -- Number of old revisions that the Deployment or StatefulSet keeps for rollbacks
+  revisionHistoryLimit: 3
+  # -- Whether a StatefulSet starts its pods all at once (`Parallel`) or one after another (`OrderedReady`)
+  # The election does not depend on the order, so the pods need not wait for each other.
+  podManagementPolicy: Parallel
+  # -- Templates of the PersistentVolumeClaims that each pod of a StatefulSet gets
+  # Kubernetes cannot change this in an existing StatefulSet, so uninstall the release first.
+  volumeClaimTemplates: []
+  # -- Whether a StatefulSet keeps its PersistentVolumeClaims when it is deleted (`whenDeleted`) or scaled down (`whenScaled`)
+  persistentVolumeClaimRetentionPolicy: {}
+
+injection:
+  # -- Inject the sidecar into new pods that have the election's label. Needs `workload.kind: None` and Kubernetes 1.36
+  # The chart creates a MutatingAdmissionPolicy for this namespace, so you need permission to create cluster-scoped objects. Kubernetes
+  # 1.34 and 1.35 have such policies behind a feature gate.
+  enabled: false
+
 # The role label marks the leader's pod. It is only for routing traffic, and does not stop a former leader from acting.
 label:
   # -- Label each pod with its role, leader or standby. If false, a Service can reach the leader only with `leaderPort.enabled`
@@ -413,36 +489,8 @@ telemetry:
   # -- Port on which the sidecar serves `/livez`, `/readyz` and `/metrics`
   port: 4041
 
-# A replica leads only while its application is healthy, and releases the leader lock when the application has exited: docs/health.md. If
-# `target` is empty, a sidecar can lead even though its application is dead.
-appHealth:
-  # -- Health check that a replica must pass to lead: `pod` (its containers are running), a URL to probe, or `""` for no check
-  # With `pod`, the sidecar reads its pod's status from the API server. A pod with a missing image or in a crash loop does not lead, and
-  # ready pods are preferred as the next leader. A leader that has become unready hands over to a ready pod. `pod?prefer-ready=false`
-  # turns the preference and the handover off. With `pod?ready=true`, only a pod whose containers are ready can lead. Join both options
-  # with `&`.
-  # `pod` needs an API token, which the sidecar gets with `label.enabled` or `lock.kind: lease`. If neither is set, or with
-  # `election.neverLead`, the default `pod` checks nothing. With `containers` or any option, as in `pod?prefer-ready=true`, the sidecar
-  # always gets a token, and a Role that can read pods.
-  # To probe the application, use `http://localhost:8080/healthz`, `tcp://localhost:5432`, `unix:<socket>?path=/healthz` or `file:<path>`.
-  # A socket or file needs a volume that both containers mount. `exec:<command>` needs a shell, which the sidecar image does not have.
-  target: pod
-  # -- Names of the containers that must run for `target: pod`, so that a crashing log shipper does not count. Default: all containers
-  containers: []
-  # -- Time between health probes of your application. Default: `2s`
-  # This value and the following ones apply to probes, not to `target: pod`.
-  interval: ""
-  # -- Timeout of one health probe, at most `appHealth.interval`. Default: `1s`
-  timeout: ""
-  # -- Number of consecutive failed probes after which the application counts as unhealthy
-  failures: 3
-  # -- Number of consecutive successful probes after which the application counts as healthy
-  successes: 1
-  # -- Time for the application to become healthy at startup, during which failed probes do not count. Default: `30s`
-  startGrace: ""
-
 # The sidecar saves its lease and term in a state directory. If its container restarts, for example after a crash or an OOM kill, and is
-# back within the lease TTL, the same pod continues to lead in the same term: docs/state-dir.md.
+# back before a standby takes over, the same pod continues to lead in the same term: docs/state-dir.md.
 stateDir:
   # -- Save the leader's state in a volume, so that a quick restart of the sidecar container causes no failover
   # The volume is an in-memory emptyDir that only the sidecar mounts, so `kubectl drain` needs `--delete-emptydir-data`.
@@ -516,20 +564,6 @@ sidecar:
 # The default is 15 seconds for the application, plus `timings.drainTimeout`, plus 5 seconds to release the leader lock. A long
 # `failoverTime` raises the default further. The chart rejects a value that leaves the sidecar too little time.
 terminationGracePeriodSeconds: null
-
-# Runs an unchanged program active-passive, without rebuilding its image: docs/exec-kubernetes.md. Bellwether then runs in the program's
-# container instead of a sidecar, so the program can read Bellwether's credentials. `sidecar.name`, `sidecar.resources` and
-# `sidecar.securityContext` apply to the init container that copies the binary.
-exec:
-  # -- Name of the container whose program runs only on the leader, under `bellwether exec`. The container must set `command`
-  container: ""
-  # -- Which processes get SIGTERM first in a planned stop: only the program (`mixed`), or its process `group`. Default: `mixed`
-  # With a drain timeout of 4s or less, the default is `group`. Also use `group` for a shell script that traps SIGTERM, but does not
-  # pass it on to its program.
-  killMode: ""
-  # -- Whether the leader restarts a program that has exited: `never`, `on-failure` or `always`. Default: `never`
-  # With `never`, another replica takes over, and Kubernetes restarts the container as a standby.
-  restart: ""
 
 serviceAccount:
   # -- Create a service account for the pods. Each election needs its own, because the admission policy ties an account to one election
@@ -631,6 +665,33 @@ service:
     # -- Annotations of the headless Service
     annotations: {}
 
+networkPolicy:
+  # -- Create NetworkPolicies that allow only DNS, traffic between the sidecars, and what the other `networkPolicy` values permit
+  # The policies cover the replicas and the trial etcd, and need a network plugin that enforces them. Kubelets can always connect. Write
+  # peers as in the `from` and `to` of a NetworkPolicy: `[{namespaceSelector: {…}}]`.
+  enabled: false
+  # -- NetworkPolicy peers that may scrape the sidecar's metrics. Default: none
+  telemetryFrom: []
+  # -- NetworkPolicy peers that may connect to your containers' ports and to `leaderPort.port`. Default: any source
+  appFrom: []
+  # -- NetworkPolicy peers to which the pods may connect on etcd's ports. Default: any destination, or the trial etcd if it is installed
+  # Only the ports in `etcd.endpoints` are allowed, so a Service in front of etcd must have the same `port` and `targetPort`.
+  etcdTo: []
+  # -- NetworkPolicy peers to which the pods may connect on PostgreSQL's ports. Default: any destination
+  postgresTo: []
+  # -- PostgreSQL ports to which the pods may connect, in addition to the ports in `postgres.url` or `PGPORT`
+  # Add your port if the URL is in a Secret, and the `targetPort` of a Service in front of the database. 6432 is PgBouncer's port.
+  postgresPorts: [5432, 6432]
+  # -- Addresses at which the pods may reach the Kubernetes API server, as `ipBlock` peers. Default: any destination
+  apiServerTo: []
+  # -- API server ports to which the pods may connect. List both the `port` and the `targetPort` of the Service `kubernetes`
+  apiServerPorts: [443, 6443]
+  # -- Additional ingress rules for the pods' NetworkPolicy
+  extraIngress: []
+  # -- Additional egress rules for the pods' NetworkPolicy, for example for the connections that your application opens
+  # Add a rule for DNS if it does not use port 53. OpenShift uses 5353.
+  extraEgress: []
+
 podDisruptionBudget:
   # -- Create a PodDisruptionBudget, so that node drains do not evict several replicas at once
   enabled: true
@@ -644,50 +705,3 @@ test:
   enabled: true
   # -- Seconds that `helm test` waits for a leader to be elected
   timeoutSeconds: 60
-
-metrics:
-  # -- Add the annotations `prometheus.io/scrape`, `prometheus.io/port` and `prometheus.io/path` to the pods
-  # With VictoriaMetrics, use `podMonitor` instead. Its usual scrape job for these annotations ignores init containers, which include
-  # native sidecars.
-  scrapeAnnotations: false
-  podMonitor:
-    # -- Create a PodMonitor that scrapes the sidecars. Needs the CRDs of the Prometheus Operator
-    enabled: false
-    # -- Labels by which Prometheus selects the PodMonitor
-    labels: {}
-    # -- Annotations of the PodMonitor
-    annotations: {}
-    # -- Scrape interval of the PodMonitor. Default: the global setting of Prometheus
-    interval: ""
-    # -- Scrape timeout of the PodMonitor. Default: the global setting of Prometheus
-    scrapeTimeout: ""
-    # -- Relabelling rules that Prometheus applies to each target before it scrapes
-    relabelings: []
-    # -- Relabelling rules that Prometheus applies to the scraped samples
-    metricRelabelings: []
-  prometheusRule:
-    # -- Create a PrometheusRule with Bellwether's alerts. Needs the CRDs of the Prometheus Operator
-    enabled: false
-    # -- Labels by which Prometheus selects the PrometheusRule
-    labels: {}
-    # -- Annotations of the PrometheusRule
-    annotations: {}
-    # -- Which elections the alerts cover: this release's (`election`), those in its namespace (`namespace`) or every one (`all`)
-    # To avoid duplicate alerts, enable the rules in only one release per namespace with `namespace`, and in only one release per
-    # Prometheus with `all`.
-    scope: election
-    # -- Names of the alerts to leave out, such as `[BellwetherNoDeputy]`
-    disabled: []
-    # -- Additional labels for every alert, such as `team`. A `severity` label here replaces the severity of every alert
-    alertLabels: {}
-    # -- URL at which you host the directory `docs/runbooks`, with a trailing slash. Each alert links to its runbook below this URL
-    # If empty, the links are relative and cannot be opened.
-    runbookUrlPrefix: ""
-  dashboard:
-    # -- Create a ConfigMap with a Grafana dashboard
-    enabled: false
-    # -- Labels by which Grafana discovers the dashboard's ConfigMap
-    labels:
-      grafana_dashboard: "1"
-    # -- Annotations of the dashboard's ConfigMap
-    annotations: {}

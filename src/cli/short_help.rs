@@ -23,14 +23,27 @@ const CANDIDATE: &[Line] = &[
     ("identity", "The name of this replica [default: the host name]"),
     ("lease_ttl", "How long the leader lock lasts without renewal [default: 15s]"),
     ("app_health", "Health check required to lead, such as tcp://localhost:8080"),
-    ("on_lead", "A hook to run when this replica becomes the leader"),
-    ("on_stand_down", "A hook to run when this replica stops leading"),
 ];
 
-const RUN: &[Line] = &[("http", "The address that serves /leader [default: localhost:4040]")];
+const ETCD_CREDENTIALS: &[Line] = &[
+    ("etcd_ca_file", "The CA certificate that verifies etcd, with https"),
+    ("etcd_cert_file", "The client certificate for etcd"),
+    ("etcd_key_file", "The private key of that certificate"),
+    ("etcd_user", "The user name for etcd"),
+    ("etcd_password_file", "The file with that user's password"),
+];
+
+const RUN: &[Line] = &[
+    ("failover_time", "When a standby replaces a failed leader [default: 4s in a pod]"),
+    ("http", "The address that serves /leader [default: localhost:4040]"),
+    ("telemetry", "The address of the probes and metrics [default: 0.0.0.0:4041]"),
+    ("pod_label", "Label the pod with its role: auto, on or off [default: auto]"),
+];
 
 const EXEC: &[Line] = &[
     ("command", "The command to run only while this replica is the leader"),
+    ("on_lead", "A hook to run when this replica becomes the leader"),
+    ("on_stand_down", "A hook to run when this replica stops leading"),
     ("command_health", "Stop the command if it fails this health check"),
     ("restart", "When to restart the command: never, on-failure or always"),
     ("drain_timeout", "The time limit of a planned stop [default: 10s]"),
@@ -77,16 +90,16 @@ pub(super) fn if_asked(arguments: &[OsString]) -> Option<String> {
     arguments.iter().find(|word| *word == "-h" || *word == "--help").filter(|word| *word == "-h")?;
     let name = arguments.get(1)?.to_str()?;
     let lines = match name {
-        "run" => [ELECTION, CANDIDATE, RUN],
-        "exec" => [ELECTION, CANDIDATE, EXEC],
-        "once" => [ONCE, SIDECAR, ELECTION],
-        "lock" => [LOCK, SIDECAR, ELECTION],
-        "check" => [CHECK, ELECTION, CANDIDATE],
-        "status" => [STATUS, SIDECAR, ELECTION],
-        "force-release" => [FORCE_RELEASE, ELECTION, &[]],
+        "run" => [ELECTION, ETCD_CREDENTIALS, CANDIDATE, RUN].concat(),
+        "exec" => [ELECTION, CANDIDATE, EXEC].concat(),
+        "once" => [ONCE, SIDECAR, ELECTION].concat(),
+        "lock" => [LOCK, SIDECAR, ELECTION].concat(),
+        "check" => [CHECK, ELECTION, ETCD_CREDENTIALS, CANDIDATE].concat(),
+        "status" => [STATUS, SIDECAR, ELECTION].concat(),
+        "force-release" => [FORCE_RELEASE, ELECTION].concat(),
         _ => return None,
     };
-    Some(render(super::command().find_subcommand(name)?, &lines.concat()))
+    Some(render(super::command().find_subcommand(name)?, &lines))
 }
 
 fn render(whole: &Command, lines: &[Line]) -> String {
