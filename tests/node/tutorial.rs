@@ -1,11 +1,16 @@
 //! The README and the tutorial for Kubernetes, with their commands as they stand there.
 
-use anyhow::Result;
-use support::Proxy;
-use support::etcd::EtcdServer;
-use support::rig::block_on;
-use support::tutorial::Tutorial;
+use std::fs;
 
+use anyhow::Result;
+use serde_json::{Map, Value};
+use support::etcd::EtcdOptions;
+use support::kubernetes::helm::chart;
+use support::tutorial::Tutorial;
+use tempfile::TempDir;
+
+use crate::document::Document;
+use crate::etcd_with_users::EtcdWithUsers;
 use crate::scenario::Scenario;
 use crate::trial_etcd::provide_volume;
 
@@ -20,12 +25,16 @@ const SETTLED: &str = r#"
 #[test]
 fn the_commands_of_the_readme_print_what_it_shows() -> Result<()> {
     let scenario = Scenario::begin("README.md")?;
-    let etcd = block_on(EtcdServer::start())?;
-    // The server listens on loopback, which pods cannot reach.
-    let proxy = Proxy::start_on((scenario.address_of_this_machine()?, 0).into(), etcd.client_address(0).parse()?)?;
+    let folder = TempDir::new()?;
+    let etcd = EtcdWithUsers::start(&scenario, "The Helm chart", folder.path(), EtcdOptions::fast())?;
+    let mut values: Map<String, Value> =
+        serde_norway::from_str(&etcd.put_into(Document::read("../README.md")?.example("values")?))?;
+    // The nodes have the sidecar's image and that of the example application, but no registry.
+    values.retain(|key, _| key != "image" && key != "containers");
+    fs::write(folder.path().join("values.yaml"), serde_json::to_string(&values)?)?;
     let tutorial = Tutorial::read(scenario.title)?;
-    let script = tutorial.script(SETTLED).replace("registry.example.com", "");
-    let script = script.replace("etcd-0:2379,http://etcd-1:2379,http://etcd-2:2379", &proxy.address().to_string());
+    let script = tutorial.script(SETTLED).replace("charts/bellwether", &chart().display().to_string());
+    let script = format!("cd '{}'\n{script}", folder.path().display());
     tutorial.check(&scenario.shell(&script)?)
 }
 
