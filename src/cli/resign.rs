@@ -79,7 +79,7 @@ fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration, t
                 |to| format!("{to} leads next. If that replica has died, another standby takes over"),
             );
             print(&format!(
-                "{identity} stands down: it answers 503 from now on, and releases the lock when its earlier answers \
+                "{identity} stands down: it responds with 503, and releases the lock when its earlier responses \
                  have expired and its work has stopped. It then lets other replicas go first for {}. {next}\n",
                 HumanDuration(cooldown)
             ));

@@ -279,7 +279,7 @@ impl Process {
         }
         let view = self.election.candidate().view();
         for (notice, at) in self.unlogged.drain(..) {
-            self.reporter.report(&notice, at);
+            self.reporter.report(&notice, at, view.ability.obstacle());
             for event in self.lead_events.on_notice(&notice, clock::now(), view) {
                 self.pod_label.record(event);
             }

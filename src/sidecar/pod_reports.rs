@@ -26,7 +26,7 @@ pub(super) fn event_of(report: KubernetesReport, now: Instant, own_pod: Option<&
             let is_refused = matches!(fault.code, ApiCode::Forbidden | ApiCode::Rejected);
             Event::LabelFailed(if is_refused { PodFault::LabelRefused } else { PodFault::LabelMissing })
         }
-        // `Synced` is also false for a pod that has its label, as in an outage of the API server.
+        // `Synced` has no role either for a pod that has its label, as in an outage of the API server.
         KubernetesReport::Synced(_)
         | KubernetesReport::Newer { .. }
         | KubernetesReport::Failed(_)

@@ -97,7 +97,7 @@ pub(super) async fn start(config: &mut Config) -> Result<Process, SidecarError> 
         locks,
         shared,
         metrics,
-        reporter: Reporter::to_stdout(me, &config.pod_label, config.runs_a_command()),
+        reporter: Reporter::new(me, &config.pod_label, config.compat),
         lead_events: LeadEvents::new(me.identity.clone()),
         unlogged: Vec::new(),
         signals,

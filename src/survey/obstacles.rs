@@ -93,7 +93,7 @@ impl Obstacles {
             let view = Arc::clone(&self.views.borrow());
             match (cause, view.ability.blocked()) {
                 // A reset has its own event.
-                (_, Some(NotLeading::StoreReset)) | (None, None) => {}
+                (_, Some(NotLeading::StoreReset { .. })) | (None, None) => {}
                 (Some(cause), _) => return format!("this sidecar cannot use {}: {cause}", self.me.lock().title),
                 (None, Some(why)) => return format!("this sidecar cannot lead: {}", why.sentence()),
             }
@@ -119,7 +119,8 @@ impl Obstacles {
     }
 
     async fn reset_store(&self) -> String {
-        self.wait_for(is_reset).await;
+        let view = self.wait_for(is_reset).await;
+        let is_replicated = view.ability.blocked() == Some(&NotLeading::StoreReset { is_replicated: true });
         let commands = self.trial_etcd.as_ref().and_then(|etcd| etcd.recovery.as_ref());
         let with_commands = commands.map(|commands| {
             format!(
@@ -131,10 +132,10 @@ impl Obstacles {
         // Commands with a part missing would not be safe to run.
         with_commands.filter(|note| note.len() <= NOTE_BYTES_MAX).unwrap_or_else(|| {
             format!(
-                "the store was wiped or restored, so this sidecar does not lead. If its address leads to the wrong server, \
-                 such as a former primary, keep the epoch and follow docs/runbooks/BellwetherStoreReset.md. Otherwise stop \
-                 all sidecars of the election, wait until their pods are gone, and start them with --epoch {} \
-                 (election.epoch in the charts)",
+                "the store was wiped or restored, so this sidecar does not lead. If its address leads to {}, keep the \
+                 epoch and follow docs/runbooks/BellwetherStoreReset.md. Otherwise stop all sidecars of the election, wait \
+                 until their pods are gone, and start them with --epoch {} (election.epoch in the charts)",
+                if is_replicated { "the wrong server, such as a former primary" } else { "the wrong server" },
                 self.me.epoch.0.saturating_add(1)
             )
         })
@@ -191,7 +192,7 @@ fn is_connected(view: &View) -> bool {
 }
 
 fn is_reset(view: &View) -> bool {
-    view.ability.blocked() == Some(&NotLeading::StoreReset)
+    matches!(view.ability.blocked(), Some(NotLeading::StoreReset { .. }))
 }
 
 fn is_blocked(view: &View) -> bool {

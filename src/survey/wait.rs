@@ -127,7 +127,7 @@ impl LockWait {
     pub(super) fn cause(&self) -> String {
         let Some(Silence { holder, silent_for_s, renewal_interval_ms, interval_is_assumed, .. }) = self.silence()
         else {
-            return "PostgreSQL has restarted or failed over since the lock was last written, and may have lost the claim of a leader".into();
+            return "PostgreSQL has restarted or failed over since the lock was last written, and may have lost the record of a leader".into();
         };
         format!(
             "{holder} holds the lock, but has not renewed it for at least {} ({} renewal interval: {}); it is dead or \
@@ -152,7 +152,7 @@ impl LockWait {
     fn length(&self) -> String {
         let lease = human(self.lease_s);
         match (self.remaining_s, self.silence().map(|silence| self.lease_s.saturating_sub(silence.silent_for_s))) {
-            (Some(0), _) => "the wait is over, so a standby that may lead can claim the lock".into(),
+            (Some(0), _) => "the wait is over, so a standby that may lead can acquire the lock".into(),
             (Some(remaining), _) => format!("the wait for the lock ends in {}", human(remaining)),
             (None, None) => format!("each standby waits {lease} from its first contact with the new server"),
             (None, Some(0)) => {

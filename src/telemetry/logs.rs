@@ -42,7 +42,7 @@ pub enum LogLevel {
     Debug,
 }
 
-/// Sends logs to stderr from now on; stdout is for the lines `<name> is the leader`.
+/// Sends logs to stderr from now on.
 pub fn init(config: LogConfig) {
     init_with(config.format, filter(config.level));
 }

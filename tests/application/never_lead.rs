@@ -36,7 +36,7 @@ async fn an_observer_names_the_leader_with_only_read_permission_and_without_a_le
     group.wait_for("watcher", |status, body| status == 503 && body["name"] == "leader")?;
     ensure!(etcd.any_client().await?.leases().await?.leases().len() == 1, "only the leader has a lease");
 
-    group.sidecar("watcher")?.wait_for_stdout(&["leader is the leader"])?;
+    group.sidecar("watcher")?.wait_for_log("leader is the leader")?;
 
     group.sidecar("leader")?.signal(Signal::SIGTERM)?;
     group.wait_for("watcher", |status, body| status == 503 && body["name"] == "")?;

@@ -141,7 +141,7 @@ fn resign_reports_the_result() {
         say(&["resign", "--cooldown", "1m30s", "--api", &server.address]),
         said(
             0,
-            "web-0 stands down: it answers 503 from now on, and releases the lock when its earlier answers have \
+            "web-0 stands down: it responds with 503, and releases the lock when its earlier responses have \
              expired and its work has stopped. It then lets other replicas go first for 1m30s. If no other candidate \
              takes the lock within a second, it leads again\n",
             ""

@@ -94,11 +94,11 @@ fn a_reader_that_goes_on_gets_the_lines_that_have_waited() -> Result<()> {
     let mut pipe = full_pipe(&folder.path().join("pipe"))?;
     let _leader = start_leader_writing_to(&folder.path().join("pipe"), folder.path())?;
     let mut read = Vec::new();
-    wait_for("stdout and the log name the leader", || {
+    wait_for("the log names the leader", || {
         // The read ends with an error when the pipe is empty.
         pipe.read_to_end(&mut read).ok();
         let text = String::from_utf8_lossy(&read);
-        Ok(text.contains("\nweb-0 is the leader\n") && text.contains(r#""to":"leading""#))
+        Ok(text.contains("web-0 is the leader") && text.contains(r#""to":"leading""#))
     })
 }
 

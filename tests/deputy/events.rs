@@ -109,7 +109,7 @@ impl Election {
         let (lead, deputy) = self.leader_and_deputy()?;
         self.store.set_frozen(true)?;
         self.group.sidecar(&deputy)?.kill9()?;
-        self.group.wait_for_log(&lead.name, "its deputy's promise has ended")?;
+        self.group.wait_for_log(&lead.name, "in jeopardy, because it could reach neither its deputy nor the store")?;
         self.group.nobody_led_since(Moment::now())?;
         self.store.set_frozen(false)?;
         ensure!(self.group.wait_for_lead_since(Moment::now())?.term == lead.term, "the term has ended");

@@ -36,7 +36,9 @@ impl Election {
             Loss::Leader => self.group.sidecar(&lead.name)?.kill9(),
             Loss::Deputy => {
                 self.group.sidecar(&deputy)?.kill9()?;
-                self.group.wait_for_log(&lead.name, "its deputy's promise has ended").map(drop)
+                self.group
+                    .wait_for_log(&lead.name, "in jeopardy, because it could reach neither its deputy nor the store")
+                    .map(drop)
             }
         }
     }

@@ -7,10 +7,11 @@ use anyhow::{Result, bail, ensure};
 use bellwether_election::etcd::{Call, CallErrorKind, EtcdEvent, WatchTarget};
 use bellwether_store_etcd::{AuthConfig, EtcdConfig, PasswordSource};
 use support::etcd::{EtcdOptions, EtcdServer, Tokens};
-use support::{Direction, Flow, Proxy};
+use support::{Direction, Flow, Proxy, Sidecar};
 
 use crate::auth::{PASSWORD, USER, config, server_with};
 use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, metric, plain};
+use crate::program::Program;
 
 macro_rules! with_both_tokens {
     ($($test:ident,)+) => {$(
@@ -371,4 +372,19 @@ mod slow {
         an_endpoint_that_resets_its_old_connection_does_not_count_as_down,
         a_member_that_falls_silent_counts_as_down_while_its_token_is_checked,
     );
+}
+
+#[tokio::test]
+async fn the_log_does_not_take_a_refusal_for_an_outage() -> Result<()> {
+    let (etcd, program) = Program::with_users(EtcdOptions::fast()).await?;
+    let refused = |key: &str, advice: &str| {
+        let sidecar = Sidecar::start(&program.sidecar("one").with(&["--lock-key", key, "--log-level", "debug"]))?;
+        sidecar.wait_for_log("etcd keeps refusing requests")?;
+        let log = sidecar.log().concat();
+        ensure!(log.contains(advice) && !log.contains("does not respond") && !log.contains("responds again"), "{log}");
+        Ok(())
+    };
+    refused("/other/web", "on the key /other/web and on the prefix /other/web/")?;
+    fs::write(etcd.path("password"), "wrong")?;
+    refused("/bellwether/web", "check --etcd-user and its password")
 }

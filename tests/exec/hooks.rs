@@ -82,7 +82,6 @@ fn an_on_stand_down_that_fails_or_hangs_is_logged_and_does_not_block_the_release
         // The test waits for less time than the hook would run.
         ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
         ensure!(one.log_tail().contains(told), "{}", one.log_tail());
-        ensure!(one.stdout().contains(&"one is the leader".into()), "without a command, bellwether writes to stdout");
         ensure!(!fixture.store.is_held()?);
     }
     Ok(())

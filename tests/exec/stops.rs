@@ -17,8 +17,6 @@ async fn a_command_runs_only_while_its_candidate_leads_and_moves_with_the_lock()
     let two = Sidecar::start(&fixture.with_witness("two", SigtermBehaviour::Ends)?)?;
     two.wait_for(|_, body| body["state"] == "standby")?;
     ensure!(one.leader()?.1["term"] == first);
-    ensure!(one.stdout().iter().all(|line| !line.contains("is the leader")), "only the command writes to stdout");
-    one.wait_for_log("one is the leader")?;
     one.signal(Signal::SIGTERM)?;
     ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
     let second = fixture.wait_for_witnesses("two", first)?;

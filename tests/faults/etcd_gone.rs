@@ -51,12 +51,12 @@ async fn while_etcd_is_frozen_the_leader_stops_by_until_and_somebody_leads_after
     ensure!(is_in_time, "the leader answered 200 after `until`");
     wait_until(frozen.after(Duration::from_secs(3)));
     // The log names the cause, whatever error etcd gave shortly before.
-    group.wait_for_log("one", "etcd gives no answer that can be used")?;
+    group.wait_for_log("one", "etcd does not respond")?;
     let thawed = Moment::now();
     etcd.thaw()?;
     let new = group.wait_for_lead_since(thawed)?;
     ensure!(new.term >= old.term);
-    group.wait_for_log("one", "etcd answers again")?;
+    group.wait_for_log("one", "etcd responds again")?;
     group.end()?;
     Ok(())
 }

@@ -62,7 +62,8 @@ mod quick {
         let told = group.wait_for("heir", |status, body| status == 503 && body["name"] == "old")?;
         ensure!(told["state"] == "standby" && told["term"] == old.term.1, "{told} and {old:?}");
         for name in ["old", "heir"] {
-            group.sidecar(name)?.wait_for_stdout(&["old is the leader"])?;
+            group.sidecar(name)?.wait_for_log("old is the leader")?;
+            ensure!(group.sidecar(name)?.stdout().is_empty(), "a line that is no JSON breaks `kubectl logs | jq`");
         }
         group.sidecar("old")?.signal(Signal::SIGTERM)?;
         group.wait_for_next_term(&old)?;

@@ -106,7 +106,7 @@ async fn when_etcd_is_out_of_space_the_leader_stays_and_the_next_one_leads_once_
 
     // A store without space still accepts the release.
     group.sidecar("leader")?.signal(Signal::SIGTERM)?;
-    group.wait_for_log("standby", "nobody can claim until an operator makes space")?;
+    group.wait_for_log("standby", "nobody can acquire the lock until an operator makes space")?;
     etcd.make_room().await?;
     let next = group.wait_for_next_term(&lead)?;
     ensure!(next.name == "standby");

@@ -27,7 +27,7 @@ fn the_election_goes_on_with_higher_terms_when_its_folder_is_removed() -> Result
         two.wait_for(|status, body| status == 503 && body["name"] == "one" && body["term"] == term)?;
     }
     one.wait_for_log("the others wait for its lease")?;
-    assert!(!two.stdout().contains(&"two is the leader".to_owned()));
+    assert!(!two.log().concat().contains("two is the leader"));
     Ok(())
 }
 

@@ -287,7 +287,7 @@ fn in_a_container_a_folder_that_is_on_no_volume_gets_a_warning() -> Result<()> {
             assert_eq!((code, said.contains(WARNING)), (Some(0), is_warned), "{flags:?}: {said}");
         }
         let (one, _) = Sidecar::start_leader(&sidecar(&container, "one").with(flags))?;
-        one.wait_for_log("/leader answers 200")?;
+        one.wait_for_log("/leader responds with 200")?;
         assert_eq!(one.log_tail().contains(WARNING), warnings[0], "{flags:?}: {}", one.log_tail());
     }
     Ok(())

@@ -295,7 +295,13 @@ pub fn standby() -> View {
             },
         ],
         candidates_total: Some(2),
-        recent_terms: vec![RecentTerm { leader, seen_at: wall, ended: None, leaderless: None }],
+        recent_terms: vec![RecentTerm {
+            leader,
+            seen_at: wall,
+            ended: None,
+            leaderless: None,
+            is_released_here: false,
+        }],
         endpoints: vec![
             EndpointView { health: EndpointHealth::Answering, version: Some("3.6.9".into()) },
             EndpointView { health: failing, version: None },

@@ -128,7 +128,7 @@ async fn a_missing_right_is_reported_with_the_rule_that_grants_it() -> Result<()
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &POD, &NO_LABEL]).await?;
     fixture.grant("[]")?;
     join(&mut fixture, "web-0", &running())?;
-    let line = fixture.sidecar("web-0")?.wait_for_log("a right is missing")?;
+    let line = fixture.sidecar("web-0")?.wait_for_log("a permission is missing")?;
     ensure!(line.contains(r#"verbs: [\"get\", \"list\", \"watch\"]"#) && line.contains("--app-health pod"), "{line}");
     ensure!(fixture.errors("web-0", "status", "forbidden")? >= 1.0);
     let line: Value = serde_json::from_str(&line)?;

@@ -10,13 +10,13 @@ use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDIT
 const PODS: &str = "{apiGroups: [''], resources: [pods], verbs: [get, list, watch, patch]}";
 const EVENTS: &str = "{apiGroups: [''], resources: [events], verbs: [create]}";
 
-/// The lines of a sidecar's log that say that a right is missing for this operation.
+/// The lines of a sidecar's log that say that a permission is missing for this operation.
 fn complaints(sidecar: &Sidecar, operation: &str) -> Result<Vec<String>> {
     let mut complaints = Vec::new();
     for line in sidecar.log() {
         let line: Value = serde_json::from_str(&line).with_context(|| format!("not JSON: {line}"))?;
         let message = line["message"].as_str().context("a message")?;
-        if line["operation"] == operation && message.contains("because a right is missing") {
+        if line["operation"] == operation && message.contains("because a permission is missing") {
             ensure!(line["level"] == "ERROR" && line["code"] == "forbidden", "{line}");
             complaints.push(message.to_owned());
         }

@@ -32,7 +32,7 @@ async fn without_the_right_to_watch_manual_edits_and_other_leaders_are_found_by_
     fixture.grant(&RULES.replace("[get, list, watch, patch]", "[get, list, patch]"))?;
     fixture.join("web-0")?;
     fixture.wait_for_role("web-0", Some("leader"))?;
-    fixture.sidecar("web-0")?.wait_for_log("a right is missing")?;
+    fixture.sidecar("web-0")?.wait_for_log("a permission is missing")?;
     repaired(&fixture, None)?;
     fixture.false_leader_is_corrected("false-leader")?;
     wait_for_complaints(fixture.sidecar("web-0")?, "watch", 1)?;

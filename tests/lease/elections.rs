@@ -105,7 +105,7 @@ fn without_the_right_to_watch_the_lock_changes_hands_and_the_log_says_so_once() 
         .until("three watches are refused", || Ok(election.requests()?.iter().filter(is_watch).count() >= 3))?;
     election.sidecar("web-0")?.signal(Signal::SIGTERM)?;
     election.next_leader(Some("web-0"))?;
-    let complaint = "noticed late, because a right is missing";
+    let complaint = "noticed late, because a permission is missing";
     election.sidecar("web-1")?.wait_for_log(complaint)?;
     ensure!(election.times_logged("web-1", complaint)? == 1);
     election.judge()?;

@@ -66,7 +66,7 @@ fn a_full_quota_gets_one_advice_and_nobody_gives_up() -> Result<()> {
     let said = [
         ("a job", refusal_of(JOB)?),
         ("a lock", refusal_of(LOCK)?),
-        ("the election", sidecar.wait_for_log("the lock cannot be read, renewed or claimed")?),
+        ("the election", sidecar.wait_for_log("the lock cannot be read, renewed or acquired")?),
     ];
     let advice = format!("raise the quota on Leases in the namespace {namespace}");
     let is_right = |said: &str| said.contains(&advice) && !said.contains("rbac") && !said.contains("right is missing");

@@ -29,6 +29,15 @@ impl Ability {
         reasons.into_iter().map(Self::of_one).fold(Self::Able, worse)
     }
 
+    /// Why it would not lead even if the lock were free.
+    #[must_use]
+    pub const fn obstacle(&self) -> Option<&NotLeading> {
+        match self {
+            Self::Able => None,
+            Self::Waits(why) | Self::NotMeant(why) | Self::Blocked(why) => Some(why),
+        }
+    }
+
     fn of_one(why: NotLeading) -> Self {
         match why {
             NotLeading::LockHeld(_) | NotLeading::LockFree => Self::Able,
@@ -54,7 +63,7 @@ impl Ability {
             | NotLeading::OtherLock(_) => Self::Waits(why),
             NotLeading::NeverLeads | NotLeading::PodDeleted => Self::NotMeant(why),
             NotLeading::LockWithoutLease(_)
-            | NotLeading::StoreReset
+            | NotLeading::StoreReset { .. }
             | NotLeading::SeveralClusters
             | NotLeading::OtherLayout
             | NotLeading::UnsupportedServer(_)

@@ -12,8 +12,8 @@ use super::pod_conflict::PodConflict;
 use super::reason::Reason;
 use super::record::{RecordKind, SharedRecord};
 
-const STORE_RESET: &str = "the store of the lock was wiped or restored; stop all sidecars, then start them with a higher \
-                           --epoch. But if a former primary of PostgreSQL answers, stop only that server";
+const STORE_RESET: &str =
+    "the store of the lock was wiped or restored; stop all sidecars, then start them with a higher --epoch";
 
 /// Why a candidate does not lead, for `/status` and the table of `bellwether status`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, IntoStaticStr, VariantNames)]
@@ -47,7 +47,10 @@ pub enum NotLeading {
     /// It is standing down, or has stopped.
     StandingDown,
     /// The store was wiped or restored: restart with a higher `--epoch`.
-    StoreReset,
+    StoreReset {
+        /// The store is PostgreSQL, where a former primary looks the same.
+        is_replicated: bool,
+    },
     /// The endpoints lead to more than one store.
     SeveralClusters,
     /// The lock key is used both as a single key and as a queue.
@@ -127,7 +130,7 @@ impl NotLeading {
     pub const fn forbids_jobs(&self) -> bool {
         match self {
             Self::StandingDown
-            | Self::StoreReset
+            | Self::StoreReset { .. }
             | Self::SeveralClusters
             | Self::OtherLayout
             | Self::OtherLock(_)
@@ -167,7 +170,7 @@ impl NotLeading {
     #[expect(clippy::too_many_lines, reason = "it has one arm for each reason")]
     pub fn sentence(&self) -> String {
         match self {
-            Self::Starting => "it is starting: it has not read the lock yet, or is not in line for it".into(),
+            Self::Starting => "it is starting: it has not read the lock yet, or has not joined the election".into(),
             Self::EtcdUnreachable => "etcd does not answer, or refuses; the holder of the lock is not known".into(),
             Self::IdentityTaken => {
                 "another process has the same identity; if that one has ended, this lasts one lease at most; otherwise give \
@@ -185,19 +188,22 @@ impl NotLeading {
                 )
             }
             Self::LockFree => {
-                "the lock is free; it claims the lock now, or after the candidates that come before it".into()
+                "the lock is free; it acquires the lock now, or after the candidates that come before it".into()
             }
             Self::KeyDeleted { wait } => keys_deleted(*wait),
             Self::Unconfirmed => "it holds the lock, but no renewal has been confirmed yet".into(),
             Self::CoolingDown(Reason::WorkFailed) => {
-                "its --on-lead hook failed; it pauses for up to 30 s, and lets other candidates claim the lock first".into()
+                "its --on-lead hook failed; it pauses for up to 30 s, and lets other candidates acquire the lock first".into()
             }
             Self::CoolingDown(reason) => {
-                format!("{}; for a while it claims the lock only if no other candidate does", cool_down_cause(*reason))
+                format!("{}; for a while it acquires the lock only if no other candidate does", cool_down_cause(*reason))
             }
             Self::Jeopardy => "it held the lock, but could not renew in time".into(),
             Self::StandingDown => "it is standing down".into(),
-            Self::StoreReset => STORE_RESET.into(),
+            Self::StoreReset { is_replicated: false } => STORE_RESET.into(),
+            Self::StoreReset { is_replicated: true } => {
+                format!("{STORE_RESET}. But if a former primary of PostgreSQL responds, stop only that server")
+            }
             Self::SeveralClusters => "--etcd-endpoints names more than one etcd cluster; give all replicas the members of one".into(),
             Self::OtherLayout => {
                 "the lock key is used with both --lock etcd and --lock queue; give all replicas the same --lock".into()
@@ -210,7 +216,7 @@ impl NotLeading {
                     .into()
             }
             Self::EtcdNoSpace => {
-                "etcd is out of space and refuses claims; compact and defragment it, then run etcdctl alarm disarm".into()
+                "etcd is out of space, so nobody can acquire the lock; compact and defragment it, then run etcdctl alarm disarm".into()
             },
             Self::NeverLeads => "it was started with --never-lead, or its pod lacks the election's label".into(),
             Self::PodDeleted => "its pod is being deleted".into(),
@@ -231,7 +237,7 @@ impl NotLeading {
             Self::StoreRefuses(words) => format!("the store of the lock cannot be used: {words}"),
             Self::RecordDeleted { holder, wait } => deleted("the record of the lock", holder.as_ref(), *wait),
             Self::ServerChanged { wait } => format!(
-                "a failover, a restart or a restore may have lost the claim of a leader; it waits for {} s from when it noticed that",
+                "a failover, a restart or a restore may have lost the record of a leader; it waits for {} s from when it noticed that",
                 wait.as_secs()
             ),
             Self::LeaseRaised { from } => format!(
@@ -246,7 +252,7 @@ impl NotLeading {
 fn deleted(what: &str, holder: Option<&Identity>, wait: Duration) -> String {
     let seconds = wait.as_secs_f64().ceil();
     let danger = holder.map_or_else(
-        || ", and another candidate may have claimed it just before".to_owned(),
+        || ", and another candidate may have acquired it just before".to_owned(),
         |holder| format!(" while {holder} held it, and {holder} may still lead"),
     );
     format!("{what} was deleted{danger}; it waits until {seconds:.0} s after the deletion")

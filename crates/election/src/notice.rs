@@ -51,6 +51,8 @@ pub enum Notice {
         leader: KnownLeader,
         /// How it ended.
         how: TermEnd,
+        /// This candidate has released the lock as the deputy.
+        is_deputy: bool,
     },
     /// After [`TermEnded`](Self::TermEnded): the next term has begun.
     LeaderReplaced {
@@ -176,9 +178,11 @@ pub enum Notice {
         /// The error message.
         message: String,
     },
-    /// The lock's store has given no usable answer for one attempt timeout.
+    /// The lock's store has not responded for one attempt timeout.
     StoreSilent,
-    /// The store answers again, after [`StoreSilent`](Self::StoreSilent).
+    /// Requests have failed for as long, but the store has refused them, for example because of a wrong password.
+    StoreRefuses,
+    /// A request has succeeded after one of these two. The store may still refuse others.
     StoreBack,
     /// A request for a record failed. The failures of a Lease are not reported here.
     RecordFailed(RecordError),

@@ -1,5 +1,8 @@
 //! Follows the terms that the lock shows, and reports the end of each one. The `term_ends.rs` of each lock judges how a
 //! term ended. In etcd that takes some requests, so the verdict can come after the next term has begun.
+//!
+//! The verdict is inferred. It can be unknown if this candidate was frozen, partitioned or far back in the line, or if
+//! the lock was edited. A leader's own release can count as the deputy's if the leader had trouble reaching the store.
 
 use std::time::Duration;
 
@@ -157,15 +160,15 @@ impl TermLog {
         let mut notices = Vec::new();
         self.ended.retain_mut(|ended| {
             let Some(Verdict { how, .. }) = ended.verdict else { return true };
-            let (leader, time) = (&ended.term.leader, ended.leaderless());
+            let (leader, time, is_deputy) = (&ended.term.leader, ended.leaderless(), ended.is_released_here);
             if let Some(shown) = recent.iter_mut().find(|shown| shown.leader == *leader) {
-                (shown.ended, shown.leaderless) = (Some(how), time);
+                (shown.ended, shown.leaderless, shown.is_released_here) = (Some(how), time, is_deputy);
             }
             if !std::mem::replace(&mut ended.is_verdict_reported, true) {
-                notices.push(Notice::TermEnded { leader: leader.clone(), how });
+                notices.push(Notice::TermEnded { leader: leader.clone(), how, is_deputy });
             }
             let Some((_, beginning)) = ended.next else { return true };
-            let (is_successor, is_deputy) = (beginning == Beginning::Own, ended.is_released_here);
+            let is_successor = beginning == Beginning::Own;
             notices.push(Notice::LeaderReplaced { former: leader.clone(), how, time, is_successor, is_deputy });
             false
         });

@@ -367,6 +367,8 @@ pub struct RecentTerm {
     pub ended: Option<TermEnd>,
     /// For how long nobody led after the term. `None` until the next term begins, or if the time is unknown.
     pub leaderless: Option<Leaderless>,
+    /// Whether this sidecar has ended the term as the deputy.
+    pub is_released_here: bool,
 }
 
 /// The wait for a record that may not be claimed yet. It changes with each renewal, so it is not in the [`View`].

@@ -1,6 +1,6 @@
 //! Which pod is this sidecar's, and which labels it gets.
 
-use bellwether_election::{LockCheck, Participation};
+use bellwether_election::{LockCheck, Participation, Role};
 use bellwether_kubernetes_client::ApiServerAccess;
 use bellwether_process::input::shell_word;
 
@@ -105,6 +105,16 @@ pub struct Labels {
 }
 
 impl Labels {
+    /// The value of the role label on a pod with this role; `None`: the pod lacks that label.
+    #[must_use]
+    pub const fn value_of(&self, role: &Role) -> Option<&String> {
+        match role {
+            Role::Unknown => None,
+            Role::Follower => self.follower.as_ref(),
+            Role::Leader { .. } => Some(&self.leader),
+        }
+    }
+
     /// Selects the pods with the leader's label.
     pub(super) fn of_leader(&self) -> String {
         format!("{}={}", self.role_key, self.leader)

@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use super::chart_values::with_chart_values;
 use super::follower::FollowedPod;
 use super::labeller::UpdateReceiver;
 use super::metadata::PodMetadata;
@@ -133,7 +134,7 @@ pub(super) fn event(pending_event: &PendingEvent, identity: &Identity, pod: &Pod
         },
         action: Some("Lead".into()),
         event_time: Some(micro_time(pending_event.at)),
-        note: Some(shorten(&pending_event.note)),
+        note: Some(shorten(&with_chart_values(&pending_event.note))),
         reason: Some("LeaderElection".into()),
         regarding: Some(ObjectReference {
             api_version: Some("v1".into()),

@@ -76,7 +76,8 @@ pub(super) struct Labeller {
     others: OtherPods,
     /// The role that the pod's label was seen to have. A new role clears this, so a patch while it is set is a repair.
     applied_role: Option<Role>,
-    synced: Option<bool>,
+    /// The last report of [`KubernetesReport::Synced`].
+    synced: Option<KubernetesReport>,
     /// What the driver was last told about the pod's deletion, and about whether the pod belongs to a Kubernetes Job.
     life: PodLife,
 }
@@ -134,7 +135,7 @@ impl Labeller {
         if self.applied_role.as_ref() != Some(&update.role) {
             self.applied_role = None;
             self.to_cost_keeper.send_replace(None);
-            self.report_synced(false).await;
+            self.report_synced(None).await;
         }
     }
 
@@ -145,7 +146,7 @@ impl Labeller {
             match self.reconcile(update).await {
                 Ok(round) => {
                     self.backoff.reset();
-                    self.report_synced(round.is_correct).await;
+                    self.report_synced(round.is_correct.then_some(&update.role)).await;
                     if round.repaired || round.removed_again {
                         self.pause_before_next_repair(&round, update).await;
                         // The pause has already handled the changes that arrived during it.
@@ -158,7 +159,7 @@ impl Labeller {
                     }
                 }
                 Err(fault) => {
-                    self.report_synced(false).await;
+                    self.report_synced(None).await;
                     let now = clock::now().boot;
                     let is_refused =
                         self.applied_role.is_none() && matches!(fault.code, ApiCode::Forbidden | ApiCode::Rejected);
@@ -191,7 +192,7 @@ impl Labeller {
                 () = &mut pause => return,
             }
         }
-        self.report_synced(false).await;
+        self.report_synced(None).await;
         pause.await;
     }
 
@@ -201,10 +202,11 @@ impl Labeller {
         plan == Some(LabelPlan::Leave) && self.followed.is_watched() && self.others.are_correct()
     }
 
-    async fn report_synced(&mut self, synced: bool) {
-        if self.synced != Some(synced) {
-            self.reports.send(KubernetesReport::Synced(synced)).await;
-            self.synced = Some(synced);
+    async fn report_synced(&mut self, role: Option<&Role>) {
+        let report = KubernetesReport::Synced(role.cloned());
+        if self.synced.as_ref() != Some(&report) {
+            self.reports.send(report.clone()).await;
+            self.synced = Some(report);
         }
     }
 

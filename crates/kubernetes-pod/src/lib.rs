@@ -15,6 +15,7 @@
 mod access;
 mod backoff;
 mod changes;
+mod chart_values;
 mod check;
 mod config;
 mod conflict_backoff;

@@ -129,17 +129,16 @@ impl PodMetadata {
         let unconfirmed =
             history.unconfirmed.as_ref().filter(|unconfirmed| unconfirmed.resource_version == self.resource_version);
         let superseding_text = unconfirmed.map(|unconfirmed| self.superseding_text(unconfirmed.term));
-        let (value, annotation) = match role {
-            Role::Unknown => (None, superseding_text),
-            Role::Follower => (labels.follower.as_ref(), superseding_text),
+        let annotation = match role {
+            Role::Unknown | Role::Follower => superseding_text,
             Role::Leader { term, .. } => {
                 if let Some(newer) = self.newer_than(*term) {
                     return LabelPlan::Newer(newer);
                 }
-                (Some(&labels.leader), Some(format_term(*term)).filter(|text| self.term_text.as_ref() != Some(text)))
+                Some(format_term(*term)).filter(|text| self.term_text.as_ref() != Some(text))
             }
         };
-        let mut changes = Map::new();
+        let (value, mut changes) = (labels.value_of(role), Map::new());
         if self.role.as_ref() != value {
             changes.insert(labels.role_key.clone(), json!(value));
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_election::LockCheck;
+use bellwether_election::{LockCheck, Role};
 use bellwether_kubernetes_client::{ApiCode, ApiFault, ApiOperation};
 use bellwether_types::ids::{OpId, Term};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -27,8 +27,8 @@ pub enum KubernetesReport {
     PodReady(Option<bool>),
     /// The pod turns out to be a Job's, or is being deleted.
     Life(PodLife),
-    /// Whether the pod shows what it should. Sent when that changes.
-    Synced(bool),
+    /// The role that the pod shows, or `None` if the labels are not known to be correct. Sent when that changes.
+    Synced(Option<Role>),
     /// The result of a patch. `None` when it was applied.
     Patched(Option<ApiCode>),
     /// A call failed.

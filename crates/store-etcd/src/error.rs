@@ -288,12 +288,24 @@ pub(super) fn from_transport_error(error: &(dyn StdError + 'static)) -> CallErro
         {
             return call_error(CallErrorKind::Unavailable, known);
         }
+        if let Some(known) = error.downcast_ref().and_then(http2_message) {
+            return call_error(CallErrorKind::Unavailable, known);
+        }
         words = error.to_string();
         next = cause(error);
     }
-    // The HTTP/2 library has its own error for a closed connection.
-    let closed = words.contains("broken pipe");
-    call_error(CallErrorKind::Unavailable, if closed { "connection closed".to_owned() } else { words })
+    call_error(CallErrorKind::Unavailable, words)
+}
+
+/// Messages for the ordinary ends of a connection, which the HTTP/2 library describes in the words of its protocol.
+fn http2_message(error: &h2::Error) -> Option<&'static str> {
+    match error.reason() {
+        Some(h2::Reason::NO_ERROR | h2::Reason::REFUSED_STREAM | h2::Reason::CANCEL) => {
+            Some("the connection was closed in an orderly way, as when etcd stops or restarts")
+        }
+        Some(_) => None,
+        None => io_message(error.get_io()?),
+    }
 }
 
 /// The cause of an error. `io::Error::source` skips the error that it wraps.
@@ -363,6 +375,12 @@ fn tls_message(error: &rustls::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_end_of_a_connection_is_not_told_in_the_words_of_http2() {
+        let goodbye = from_transport_error(&h2::Error::from(h2::Reason::NO_ERROR));
+        assert!(goodbye.message.ends_with("etcd stops or restarts"), "{goodbye:?}");
+    }
 
     #[test]
     fn a_full_etcd_has_its_fix_and_is_not_final() {

@@ -17,7 +17,7 @@ use crate::locks::{list_groups, list_holders};
 use crate::settings::StoreQuery;
 
 /// A sidecar that may not lead writes nothing, so the store cannot tell these causes apart.
-const NO_CANDIDATE: &str = "no replica claims the lock: no sidecar runs, every application fails --app-health, or the sidecars \
+const NO_CANDIDATE: &str = "no replica tries to acquire the lock: no sidecar runs, every application fails --app-health, or the sidecars \
                             cannot write to this store; bellwether status beside a sidecar shows its reason";
 const ONLY_JOBS_OR_LOCKS: &str = "jobs and named locks need no leader; if you expect one, bellwether status beside a sidecar shows why it does not lead";
 const OTHER_NAME: &str =

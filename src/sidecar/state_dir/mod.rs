@@ -22,8 +22,6 @@
 //!
 //! A term is resumed only if the earlier process led until it was older than one lease, so that a crash loop does not
 //! hold the lock. A process saves its own start before it sends anything, so one that dies while starting counts too.
-//!
-//! `docs/state-dir.md` has the limits.
 
 use std::fs;
 use std::io;

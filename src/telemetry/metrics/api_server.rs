@@ -105,7 +105,7 @@ impl LabelMetrics {
             KubernetesReport::Patched(result) => {
                 self.patches.with_label_values(&[result.map_or("ok", |code| code.as_str())]).inc();
             }
-            KubernetesReport::Synced(synced) => self.synced.set(i64::from(*synced)),
+            KubernetesReport::Synced(role) => self.synced.set(i64::from(role.is_some())),
             KubernetesReport::Failed(_)
             | KubernetesReport::LabelSet(_)
             | KubernetesReport::LockChecked(_)

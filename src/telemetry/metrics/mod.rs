@@ -235,6 +235,7 @@ impl Metrics {
             | Notice::WorkerBack
             | Notice::DrainCutShort(_)
             | Notice::StoreSilent
+            | Notice::StoreRefuses
             | Notice::StoreBack
             | Notice::RecordFailed(_)
             | Notice::WatchFailed(_)

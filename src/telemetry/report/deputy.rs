@@ -37,7 +37,7 @@ impl DeputyLog {
                  {lease_ttl}; a standby on another machine would replace it"
             );
         } else {
-            info!("{deputy} is the deputy: it releases the lock if this leader falls silent");
+            info!("{deputy} is the deputy: this standby watches the leader, and releases the lock if the leader fails");
         }
     }
 
@@ -45,19 +45,21 @@ impl DeputyLog {
         let deputy = printable(deputy.as_str());
         match why {
             Dismissal::Silent => {
-                self.lack(format_args!("dismissing the deputy {deputy}: it has not answered a ping in time"));
+                self.lack(format_args!(
+                    "{deputy} is no longer the deputy: it has not responded to a heartbeat in time"
+                ));
             }
-            Dismissal::Closed => info!("dismissing the deputy {deputy}: it stops, or its connection has ended"),
-            Dismissal::Replaced => info!("dismissing the deputy {deputy}: a better standby waits"),
+            Dismissal::Closed => info!("{deputy} is no longer the deputy: it stops, or its connection has ended"),
+            Dismissal::Replaced => info!("{deputy} is no longer the deputy: another standby is better suited"),
             Dismissal::Corrupt => {
-                info!("dismissing the deputy {deputy}: etcd is corrupt, and would refuse its release");
+                info!("{deputy} is no longer the deputy: etcd is corrupt, and would refuse its release");
             }
         }
     }
 
     pub(super) fn slow(self, standby: &Identity, penalty: Duration) {
         self.lack(format_args!(
-            "{} has missed one of its first pings, so other standbys are preferred as the deputy for {}. Check its load, \
+            "{} has missed one of its first heartbeats, so other standbys are preferred as the deputy for {}. Check its load, \
              and the network to it",
             printable(standby.as_str()),
             HumanDuration(penalty)
@@ -148,5 +150,8 @@ pub(super) fn long_lease(lease: Duration, remaining: Duration) {
 }
 
 pub(super) fn releasing(leader: &Identity) {
-    warn!("the leader {} has sent no ping for its failover time; releasing its lock", printable(leader.as_str()));
+    warn!(
+        "the leader {} has sent no heartbeat for the failover time, so this sidecar releases its lock",
+        printable(leader.as_str())
+    );
 }

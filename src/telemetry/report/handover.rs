@@ -9,7 +9,7 @@ use bellwether_types::ids::Identity;
 use tracing::{info, warn};
 
 pub(super) fn handing_over(to: &Identity) {
-    info!("handing over to {}: the other candidates let it claim the lock first", printable(to.as_str()));
+    info!("handing over to {}", printable(to.as_str()));
 }
 
 pub(super) fn not_handing_over(to: &Identity, why: &HandoverRefusal) {
@@ -27,7 +27,7 @@ pub(super) fn preference_delayed(successor: &Identity, wait: Duration) {
 
 pub(super) fn hook_failed(pause: Duration) -> String {
     format!(
-        "this replica has stepped down because its on-lead hook failed, and does not claim the lock for {}; see the hook's \
+        "this replica has stepped down because its on-lead hook failed, and does not acquire the lock for {}; see the hook's \
          output",
         HumanDuration(pause)
     )

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use bellwether_election::{LockCheck, PublicState};
+use bellwether_election::{LockCheck, PublicState, Role};
 use bellwether_kubernetes_client::{ApiCode, ApiFault, ApiOperation};
 use bellwether_kubernetes_pod::{KubernetesReport, LabelConfig, LabelOffReason, PodLabelConfig};
 use bellwether_types::named::Named as _;
@@ -18,7 +18,10 @@ pub(super) struct LabelReporter {
     /// The last logged reason why no client could be made. A new reason, such as the next mistake in the same file, is
     /// logged too.
     unusable: Option<String>,
-    synced: Option<bool>,
+    /// The value of the role label in the last line about it.
+    value: Option<String>,
+    /// Whether a later line has said that the label may be wrong.
+    is_in_doubt: bool,
     /// Whether the log says that this candidate waits for a pod with another lock.
     waits_for_other_lock: bool,
     /// Whether the candidate is standing down. `helm uninstall` removes the rights before it stops the pods: a missing
@@ -53,7 +56,7 @@ impl LabelReporter {
             KubernetesReport::Patched(result) => {
                 debug!(result = result.map_or("ok", |code| code.as_str()), "a label was patched");
             }
-            KubernetesReport::Synced(synced) => self.synced(*synced),
+            KubernetesReport::Synced(role) => role.iter().for_each(|role| self.synced(role)),
             KubernetesReport::Failed(fault) => self.failed(fault),
             KubernetesReport::Recovered(operation) => self.recovered(*operation),
             KubernetesReport::LabelRemoved { pod } => info!(%pod, "removed the leader's label from another pod"),
@@ -104,15 +107,20 @@ impl LabelReporter {
         self.is_ending = matches!(to, PublicState::StandingDown | PublicState::Stopped);
     }
 
-    fn synced(&mut self, synced: bool) {
-        if synced {
-            self.logged.remove(&LoggedProblem::Newer);
-            self.logged.remove(&LoggedProblem::Foreign);
-            if self.synced == Some(false) {
-                info!("the pod's label is correct");
-            }
+    fn synced(&mut self, role: &Role) {
+        let was_refused = [LoggedProblem::Newer, LoggedProblem::Foreign].map(|problem| self.logged.remove(&problem));
+        let was_in_doubt = std::mem::take(&mut self.is_in_doubt) || was_refused.contains(&true);
+        let Some(LabelConfig { labels, .. }) = self.config.as_deref() else { return };
+        let value = labels.value_of(role);
+        if value == self.value.as_ref() && !was_in_doubt {
+            return;
         }
-        self.synced = Some(synced);
+        self.value = value.cloned();
+        if let Some(value) = value {
+            info!("this pod has the label {}={value}", labels.role_key);
+        } else {
+            info!("this pod has no label {} now", labels.role_key);
+        }
     }
 
     fn failed(&mut self, fault: &ApiFault) {
@@ -132,15 +140,16 @@ impl LabelReporter {
             ApiOperation::LockLabel => ("other pods may not see which store or lock this pod uses", false),
             ApiOperation::LockCheck => ("pods with another lock cannot be found", true),
             ApiOperation::Status => ("the pod's state cannot be read, and its last known state stays valid", true),
-            ApiOperation::Lease => ("the lock cannot be read, renewed or claimed", true),
+            ApiOperation::Lease => ("the lock cannot be read, renewed or acquired", true),
             ApiOperation::LeaseWatch => ("the lock cannot be watched, and its changes are noticed late", true),
             ApiOperation::Get | ApiOperation::List | ApiOperation::Watch | ApiOperation::Patch => {
+                self.is_in_doubt = true;
                 ("the pod's label may be wrong", false)
             }
         };
         let why = match fault.code {
             ApiCode::Forbidden if fault.is_over_quota() => ", because a quota of the namespace is full",
-            ApiCode::Forbidden => &format!(", because a right is missing; {}", self.grant(fault.operation)),
+            ApiCode::Forbidden => &format!(", because a permission is missing; {}", self.grant(fault.operation)),
             ApiCode::Unusable => {
                 ", because no client for the API server can be created; its files are read again at every attempt"
             }
@@ -204,7 +213,7 @@ pub fn announce_label(config: &PodLabelConfig) {
     match config {
         PodLabelConfig::On(config) => {
             let LabelConfig { pod, labels, .. } = &**config;
-            info!(pod = pod.name, label = labels.role_key, leader = labels.leader, "labelling the pod");
+            debug!(pod = pod.name, label = labels.role_key, leader = labels.leader, "labelling the pod");
         }
         PodLabelConfig::Off(LabelOffReason::ByUser) => info!("the pod is not labelled: --pod-label off"),
         PodLabelConfig::Off(LabelOffReason::OutsideCluster) => debug!("no pod is labelled: this is not Kubernetes"),

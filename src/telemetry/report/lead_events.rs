@@ -80,9 +80,9 @@ impl LeadEvents {
             (Some(pause), _) => (format!(" again; nobody led for {}", rounded(pause)), None),
             _ if reason == Reason::Inherited => (" again, after a restart of its sidecar".to_owned(), None),
             (None, None) => (", and has seen no earlier leader".to_owned(), None),
-            (None, Some(RecentTerm { leader, ended, leaderless, .. })) => {
-                let ended = ended.unwrap_or(TermEnd::Unknown);
-                let how = format!(": {}; {}", end_sentence(leader, ended), leaderless_sentence(ended, *leaderless));
+            (None, Some(RecentTerm { leader, ended, leaderless, is_released_here, .. })) => {
+                let end = end_sentence(leader, ended.unwrap_or(TermEnd::Unknown), *is_released_here);
+                let how = format!(": {end}; {}", leaderless_sentence(*leaderless));
                 (how, Some(leader.identity.clone()).filter(|former| *former != self.identity))
             }
         };

@@ -98,7 +98,7 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
             group = printable(group.as_str()),
             replica = printable(replica.as_str()),
             left_out,
-            "a replica does not claim its free shards, so others take them; it may be dead, cut off or overloaded"
+            "a replica does not acquire its free shards, so others take them; it may be dead, cut off or overloaded"
         ),
         LockNotice::StopOverdue(group, shards) => warn!(
             group = printable(group.as_str()),

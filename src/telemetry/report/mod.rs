@@ -1,5 +1,5 @@
 //! Turns notices into log lines. Each transition gets one line with its reason, its term and what comes next. Other
-//! lines tell only what an operator must know. Each new leader gets one line on stdout.
+//! lines tell only what an operator must know.
 
 mod deputy;
 mod handover;
@@ -13,21 +13,21 @@ mod transition;
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::io::{self, Write};
 use std::time::Duration;
 
-use bellwether_election::Notice;
 use bellwether_election::etcd::{CallErrorKind, Operation};
+use bellwether_election::{NotLeading, Notice};
 use bellwether_kubernetes_pod::{KubernetesReport, PodLabelConfig};
 use bellwether_process::input::printable;
 use bellwether_store::lock_key::LockKeyName;
-use bellwether_store_etcd::advise_on_version;
+use bellwether_store_etcd::{advice, advise_on_version};
 use bellwether_types::ids::{EndpointId, Identity, Term};
 use bellwether_types::named::Named as _;
 use bellwether_types::time::{ClockReading, Instant};
 use tracing::{debug, error, info, warn};
 
 use super::outlet::STDOUT;
+use crate::api::Compat;
 use crate::driver::ElectionConfig;
 use label::LabelReporter;
 pub use label::announce_label;
@@ -59,7 +59,10 @@ pub struct Reporter {
     has_deputies: bool,
     deputy: deputy::DeputyLog,
     endpoints: Vec<String>,
-    stdout: Box<dyn Write + Send>,
+    /// Whether each new leader is also named on stdout. The sidecar of `--compat` did that, and programs may read it there.
+    prints_leaders: bool,
+    /// Whether the log says that the store does not respond, but not yet that it is back.
+    is_store_silent: bool,
     /// Whether the leader in the last notice was this candidate. Then the lines about its transitions already report
     /// the change.
     led: bool,
@@ -98,24 +101,10 @@ fn note_failure<Key: Eq + Hash>(
     logged_at.is_none()
 }
 
-/// Writes each line to the log.
-struct LogWriter;
-
-impl Write for LogWriter {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        info!("{}", String::from_utf8_lossy(line).trim_end());
-        Ok(line.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 impl Reporter {
-    /// Logs through `tracing`; names of leaders go to `stdout`.
+    /// Logs through `tracing`.
     #[must_use]
-    pub fn new(config: &ElectionConfig, label: &PodLabelConfig, stdout: Box<dyn Write + Send>) -> Self {
+    pub fn new(config: &ElectionConfig, label: &PodLabelConfig, compat: Option<Compat>) -> Self {
         Self {
             identity: config.identity.clone(),
             lock_key: config.lock().key().cloned(),
@@ -124,7 +113,8 @@ impl Reporter {
             has_deputies: config.timings.promise().is_some(),
             deputy: deputy::DeputyLog::new(&config.timings),
             endpoints: config.lock().endpoints().to_vec(),
-            stdout,
+            prints_leaders: matches!(compat, Some(Compat::LeaderElector | Compat::Instana)),
+            is_store_silent: false,
             led: false,
             stream_ended: false,
             failing: HashMap::new(),
@@ -135,29 +125,18 @@ impl Reporter {
         }
     }
 
-    /// The same with the process's own stdout. When bellwether runs a command, stdout is for the command, and the names
-    /// of leaders go to the log.
-    #[must_use]
-    pub fn to_stdout(config: &ElectionConfig, label: &PodLabelConfig, runs_a_command: bool) -> Self {
-        if runs_a_command {
-            Self::new(config, label, Box::new(LogWriter))
-        } else {
-            Self::new(config, label, Box::new(&STDOUT))
-        }
-    }
-
     /// Logs what happened to the pod's label and at the API server, if a person should know it.
     pub fn report_api_server(&mut self, report: &KubernetesReport) {
         self.label.report(report);
     }
 
-    /// Logs `notice`, which happened at `now`.
+    /// Logs `notice`, which happened at `now`. `obstacle` keeps the candidate from leading even if the lock is free.
     #[expect(clippy::too_many_lines, reason = "it has one line for each notice")]
-    pub fn report(&mut self, notice: &Notice, now: ClockReading) {
+    pub fn report(&mut self, notice: &Notice, now: ClockReading, obstacle: Option<&NotLeading>) {
         match notice {
             Notice::Transition { from, to, reason, term } => {
                 self.stream_ended = false;
-                transition(*from, *to, *reason, *term, self.has_deputies);
+                transition(*from, *to, *reason, *term, self.has_deputies, obstacle);
                 self.label.on_transition(*to);
             }
             Notice::LeaderChanged { leader, term } => self.leader_changed(leader.as_ref(), *term),
@@ -166,7 +145,7 @@ impl Reporter {
             Notice::RenewalFailed(failure) => debug!(result = failure.as_str(), "a renewal failed"),
             Notice::ClaimFinished(result) => debug!(result = result.as_str(), "a claim was answered"),
             Notice::TookOver(took) => debug!(took_ms = millis(*took), "claimed the lock after it became free"),
-            Notice::TermEnded { leader, how } => terms::ended(leader, *how),
+            Notice::TermEnded { leader, how, is_deputy } => terms::ended(leader, *how, *is_deputy),
             Notice::LeaderReplaced { former, how, time, .. } => terms::replaced(former, *how, *time),
             Notice::HandingOver(to) => handover::handing_over(to),
             Notice::NotHandingOver { to, why } => handover::not_handing_over(to, why),
@@ -188,13 +167,15 @@ impl Reporter {
             Notice::LeaderWithoutHeartbeat(leader) => self.deputy.not_wanted(leader),
             Notice::LeaseNotRaisedYet { lease, remaining } => self.deputy.short_lease(*lease, *remaining),
             Notice::LeaseNotLoweredYet { lease, remaining } => deputy::long_lease(*lease, *remaining),
-            Notice::ClaimHindered(why) => warn!("this candidate cannot claim the lock: {}", printable(&why.sentence())),
+            Notice::ClaimHindered(why) => warn!("this replica cannot acquire the lock: {}", printable(&why.sentence())),
             Notice::HeartbeatFailed { address, why } => self.deputy.unreachable(address, why),
             Notice::ReleasingForLeader(leader) => deputy::releasing(leader),
             Notice::EtcdFailed { endpoint, operation, kind, message } => {
                 self.etcd_failed(*endpoint, *operation, *kind, message, now.boot);
             }
-            Notice::StoreSilent => warn!("{} gives no answer that can be used", self.store),
+            Notice::StoreSilent => self.store_silent(),
+            // The refusal has its own line, with the fix.
+            Notice::StoreRefuses => debug!("{} keeps refusing requests", self.store),
             Notice::StoreBack => self.store_back(),
             Notice::RecordFailed(error) => self.record_failed(error, now.boot),
             Notice::WatchFailed(message) => self.watch_failed(message, now.boot),
@@ -220,7 +201,10 @@ impl Reporter {
             Notice::StreamEnded { window } => self.on_stream_ended(*window),
             Notice::Resuming { term } => resuming(*term),
             Notice::NotResumed { term } => not_resumed(*term),
-            Notice::LeaseMoved { has_lock } => lease_moved(*has_lock),
+            Notice::LeaseMoved { has_lock: true } => {
+                info!("etcd has restarted or has elected a new leader; this replica keeps the lock");
+            }
+            Notice::LeaseMoved { has_lock: false } => debug!("moved to a new lease, because etcd has a new leader"),
             Notice::LockKeyDeleted { wait } => lock_key_deleted(*wait),
             Notice::OwnKeyDeleted { wait } => own_key_deleted(*wait),
             Notice::Superseded => superseded(),
@@ -230,7 +214,7 @@ impl Reporter {
 
     fn on_stream_ended(&mut self, window: Duration) {
         self.stream_ended = true;
-        warn!("the keep-alive stream ended; standing down unless a renewal is confirmed within {window:.1?}");
+        warn!("the keep-alive stream ended; this leader steps down unless it can renew its lock within {window:.1?}");
     }
 
     fn endpoint_readmitted(&self, endpoint: EndpointId) {
@@ -240,7 +224,7 @@ impl Reporter {
     fn renewed(&mut self, took: Duration) {
         debug!(took_ms = millis(took), "lease renewed");
         if std::mem::take(&mut self.stream_ended) {
-            info!("a renewal was confirmed in time: the same term continues");
+            info!("the lock was renewed in time, so this replica keeps leading");
         }
     }
 
@@ -256,13 +240,10 @@ impl Reporter {
         };
         let name = printable(leader.as_str());
         let (term, epoch) = term_and_epoch(term);
-        if self.led {
-            debug!(leader = %name, term, epoch, "this candidate leads");
-        } else {
-            info!(leader = %name, term, epoch, "another candidate leads");
+        info!(leader = %name, term, epoch, "{name} is the leader");
+        if self.prints_leaders {
+            STDOUT.send(format!("{name} is the leader\n").as_bytes());
         }
-        // The election goes on even when stdout cannot be written to.
-        self.stdout.write_all(format!("{name} is the leader\n").as_bytes()).ok();
     }
 
     fn etcd_failed(
@@ -273,7 +254,7 @@ impl Reporter {
         message: &str,
         now: Instant,
     ) {
-        let say_again = if needs_operator(kind) { FAULT_LOG_INTERVAL } else { OUTAGE_LOG_INTERVAL };
+        let say_again = if kind.is_refusal() { FAULT_LOG_INTERVAL } else { OUTAGE_LOG_INTERVAL };
         let should_log_failure =
             note_failure(&mut self.failing, (endpoint, kind), FAILURE_SERIES_TIMEOUT, say_again, now);
         let (url, operation, code) = (self.url(endpoint), operation.as_str(), kind.as_str());
@@ -295,21 +276,31 @@ impl Reporter {
                 "authenticating again; if this continues, check --etcd-user and its password"
             }
             CallErrorKind::PermissionDenied => {
-                "trying again; the user needs read and write on the lock key and on <lock key>/, in a queue also on \
-                 <lock key>:reset"
+                &format!("trying again; {}", self.lock_key.as_ref().map_or_default(advice::permissions))
             }
-            CallErrorKind::NoSpace => "trying again; nobody can claim until an operator makes space",
-            CallErrorKind::Corrupt => "trying again; nobody can claim until an operator has repaired etcd",
+            CallErrorKind::NoSpace => "trying again; nobody can acquire the lock until an operator makes space",
+            CallErrorKind::Corrupt => "trying again; nobody can acquire the lock until an operator has repaired etcd",
             CallErrorKind::Unsupported(_) => "not using this endpoint",
             CallErrorKind::Tls => "trying again",
         };
         warn!(endpoint = url, operation, code, error = message, "etcd failed: {next}");
     }
 
+    fn store_silent(&mut self) {
+        self.is_store_silent = true;
+        warn!(
+            "{} does not respond, so this sidecar can neither acquire nor renew the lock; it keeps trying",
+            self.store
+        );
+    }
+
+    /// A refusal can go on although other requests succeed, so only a silence is known to be over.
     fn store_back(&mut self) {
-        self.failing.clear();
-        self.failing_record.retain(|failure, _| *failure == RecordFailure::Watch);
-        info!("{} answers again", self.store);
+        self.failing.retain(|(_, kind), _| kind.is_refusal());
+        self.failing_record.remove(&RecordFailure::Unanswered);
+        if std::mem::take(&mut self.is_store_silent) {
+            info!("{} responds again", self.store);
+        }
     }
 
     fn server_version(&mut self, endpoint: EndpointId, version: &str) {
@@ -330,21 +321,6 @@ fn millis(took: Duration) -> f64 {
     (took.as_secs_f64() * 1e6).round() / 1e3
 }
 
-/// Whether only a person can solve it.
-const fn needs_operator(kind: CallErrorKind) -> bool {
-    match kind {
-        CallErrorKind::Unauthenticated | CallErrorKind::PermissionDenied | CallErrorKind::Tls => true,
-        CallErrorKind::Unsupported(_) => true,
-        // They need a person too, but `Notice::Alarmed` already says so.
-        CallErrorKind::NoSpace | CallErrorKind::Corrupt => false,
-        CallErrorKind::Unavailable
-        | CallErrorKind::Timeout
-        | CallErrorKind::LeaseNotFound
-        | CallErrorKind::Compacted
-        | CallErrorKind::Other => false,
-    }
-}
-
 fn resuming(Term { token, epoch }: Term) {
     info!(term = token.0, epoch = epoch.0, "an earlier process led this term; resuming it if the lock is still held");
 }
@@ -357,14 +333,6 @@ fn not_resumed(Term { token, epoch }: Term) {
     );
 }
 
-fn lease_moved(has_lock: bool) {
-    if has_lock {
-        info!("moved the lock to a new lease, which no former leader of etcd can revoke; the term stays");
-    } else {
-        debug!("moved its place in the line to a new lease, which no former leader of etcd can revoke");
-    }
-}
-
 fn lock_key_deleted(wait: Duration) {
     warn!(
         "somebody has deleted the lock key, and its leader may still act; waiting until it has stopped, for {wait:?} at \
@@ -375,13 +343,13 @@ fn lock_key_deleted(wait: Duration) {
 fn own_key_deleted(wait: Duration) {
     warn!(
         "somebody has deleted this candidate's key in etcd, and maybe the lock key of a leader that still acts; not \
-         claiming the lock for up to {wait:?}"
+         acquiring the lock for up to {wait:?}"
     );
 }
 
 fn released(is_confirmed: bool) {
     if is_confirmed {
-        info!("released the lock; another candidate can claim it now");
+        info!("released the lock; another replica can take over now");
     } else {
         // An inherited lease can be longer than this process's.
         warn!("could not release the lock; it may stay held until its lease ends");

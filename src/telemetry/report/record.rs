@@ -34,7 +34,7 @@ impl Reporter {
 
     pub(super) fn server_changed(&self) {
         warn!(
-            "{} may have lost writes, by a restart, a failover or a restore; unless the leader writes its claim again, the \
+            "{} may have lost writes, by a restart, a failover or a restore; unless the leader writes its record again, the \
              lock stays held for one lease",
             self.store
         );

@@ -10,9 +10,9 @@ use tracing::{info, warn};
 
 use super::handover::hook_failed;
 
-pub(super) fn ended(leader: &KnownLeader, how: TermEnd) {
+pub(super) fn ended(leader: &KnownLeader, how: TermEnd, is_deputy: bool) {
     let (term, epoch, ended) = (leader.term.token.0, leader.term.epoch.0, how.as_str());
-    let sentence = end_sentence(leader, how);
+    let sentence = end_sentence(leader, how, is_deputy);
     if how.is_unplanned() {
         warn!(ended, term, epoch, "{sentence}");
     } else {
@@ -24,7 +24,7 @@ pub(super) fn replaced(former: &KnownLeader, how: TermEnd, time: Option<Leaderle
     let (term, epoch) = (former.term.token.0, former.term.epoch.0);
     let (leaderless_min_ms, leaderless_max_ms) =
         (time.map(|it| millis(it.min)), time.and_then(|it| it.max).map(millis));
-    let sentence = format!("after {}, {}", printable(former.identity.as_str()), leaderless_sentence(how, time));
+    let sentence = format!("after {}, {}", printable(former.identity.as_str()), leaderless_sentence(time));
     if how.is_unplanned() {
         warn!(leaderless_min_ms, leaderless_max_ms, term, epoch, "{sentence}");
     } else {
@@ -49,32 +49,33 @@ pub fn warning_event(notice: &Notice) -> Option<String> {
     }
     let Notice::LeaderReplaced { former, how, time, is_successor, is_deputy } = notice else { return None };
     (how.is_unplanned() && (*is_successor || *is_deputy))
-        .then(|| format!("{}; {}", end_sentence(former, *how), leaderless_sentence(*how, *time)))
+        .then(|| format!("{}; {}", end_sentence(former, *how, *is_deputy), leaderless_sentence(*time)))
 }
 
-pub(super) fn end_sentence(leader: &KnownLeader, how: TermEnd) -> String {
+/// `is_deputy`: this sidecar has released the lock. The store does not show others who did.
+pub(super) fn end_sentence(leader: &KnownLeader, how: TermEnd, is_deputy: bool) -> String {
     let name = printable(leader.identity.as_str());
     match how {
         TermEnd::Released => format!("{name} released its lock"),
         TermEnd::Expired => {
             format!("the lock of {name} expired: that leader crashed, hung or could not reach the store")
         }
+        TermEnd::ReleasedByDeputy if is_deputy => {
+            format!("{name} crashed, hung or was cut off, so this sidecar released its lock")
+        }
         TermEnd::ReleasedByDeputy => {
-            format!("{name} fell silent, and its lock was released by a deputy or by bellwether force-release")
+            format!("{name} crashed, hung or was cut off, so a standby or bellwether force-release released its lock")
         }
         TermEnd::Unknown => format!("the term of {name} is over, and this sidecar could not see how it ended"),
     }
 }
 
-pub(super) fn leaderless_sentence(how: TermEnd, time: Option<Leaderless>) -> String {
+pub(super) fn leaderless_sentence(time: Option<Leaderless>) -> String {
     let Some(Leaderless { min, max }) = time else { return "the time without a leader is unknown".into() };
     match (rounded(min), max.map(rounded)) {
         (min, None) => format!("nobody led for an unknown time, of which this sidecar saw the last {min}"),
         (min, Some(max)) if min == max => format!("nobody led for {max}"),
-        (min, Some(max)) if how.is_unplanned() => {
-            format!("nobody led for up to {max} (since that leader's last sign of life), and for at least {min}")
-        }
-        (min, Some(max)) => format!("nobody led for {min} to {max}"),
+        (_, Some(max)) => format!("nobody led for up to {max}"),
     }
 }
 

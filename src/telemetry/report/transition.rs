@@ -1,6 +1,7 @@
 //! One log line per transition: the old state, the new state, the reason, and what comes next.
 
-use bellwether_election::{PublicState, Reason};
+use bellwether_election::{NotLeading, PublicState, Reason};
+use bellwether_process::input::printable;
 use bellwether_types::ids::Term;
 use bellwether_types::named::Named as _;
 use tracing::{info, warn};
@@ -9,43 +10,48 @@ const RELEASED_OR_EXPIRED: &str =
     "it could not keep the lock: its deputy may have released it, or its lease has run out";
 
 /// Logs that the candidate changed its state, why, and what it does next.
-pub(super) fn transition(from: PublicState, to: PublicState, reason: Reason, term: Option<Term>, has_deputies: bool) {
+pub(super) fn transition(
+    from: PublicState,
+    to: PublicState,
+    reason: Reason,
+    term: Option<Term>,
+    has_deputies: bool,
+    obstacle: Option<&NotLeading>,
+) {
     let held = term.is_some();
     let lost = matches!(from, PublicState::Leading | PublicState::Jeopardy);
     let next = match to {
-        PublicState::Starting => "starting: reads the lock next".to_owned(),
+        PublicState::Starting => "starting: reading the lock".to_owned(),
         PublicState::Standby if lost => {
             // The lock does not show who has released it.
             let is_gone = from == PublicState::Jeopardy && matches!(reason, Reason::LockDeleted | Reason::LeaseLost);
             let why = if is_gone && has_deputies { RELEASED_OR_EXPIRED } else { why_ended(reason) };
-            format!("no longer the leader: {why}; /leader answers 503; {}", next_of_standby(from, reason))
+            format!(
+                "no longer the leader: {why}; /leader responds with 503; this replica {}",
+                next_of_standby(from, reason)
+            )
         }
-        PublicState::Standby => format!("standby: {}", next_of_standby(from, reason)),
+        PublicState::Standby if let (Reason::NotEligible, Some(why)) = (reason, obstacle) => {
+            format!("standby: this replica does not try to lead, because {}", printable(&why.sentence()))
+        }
+        PublicState::Standby => format!("standby: this replica {}", next_of_standby(from, reason)),
         PublicState::Leading if from == PublicState::Starting => {
-            "leading: resumes the term of the process before this one; /leader answers 200 as long as renewals are \
-             confirmed"
-                .to_owned()
+            "leading: the term continues after the restart of this sidecar; /leader responds with 200".to_owned()
         }
-        PublicState::Leading => "leading: /leader answers 200 as long as renewals are confirmed".to_owned(),
-        PublicState::Jeopardy if reason == Reason::PromiseEnded => {
-            "in jeopardy: its deputy's promise has ended; /leader answers 503; the same term continues if the deputy \
-             answers again, or is dismissed before it releases the lock"
-                .to_owned()
-        }
-        PublicState::Jeopardy => {
-            "in jeopardy: /leader answers 503; the same term continues if a renewal is confirmed before the lease \
-             expires"
-                .to_owned()
-        }
+        PublicState::Leading => "leading: /leader responds with 200".to_owned(),
+        PublicState::Jeopardy => format!(
+            "this leader is in jeopardy, because {}; /leader responds with 503; the same term continues if it can renew \
+             the lock before another replica acquires it",
+            why_ended(reason)
+        ),
         PublicState::StandingDown if held => {
             let was_told = matches!(reason, Reason::Resigned | Reason::Stopped);
             let why = if was_told { String::new() } else { format!(", because {}", why_ended(reason)) };
             format!(
-                "standing down{why}: /leader answers 503; the lock is released when all answers of 200 have expired and \
-                 the leader's work has ended"
+                "standing down{why}: /leader responds with 503; the lock is released as soon as the leader's work has ended"
             )
         }
-        PublicState::StandingDown => "standing down: leaves the election, which it did not lead".to_owned(),
+        PublicState::StandingDown => "standing down: this standby leaves the election".to_owned(),
         PublicState::Stopped => "stopped".to_owned(),
     };
     let against_its_will = to == PublicState::Jeopardy || (lost && to == PublicState::Standby);
@@ -104,20 +110,18 @@ pub(super) fn why_ended(reason: Reason) -> &'static str {
     }
 }
 
-/// What a new standby does next, as a clause.
+/// What a new standby does next, as the rest of a sentence about it.
 const fn next_of_standby(from: PublicState, reason: Reason) -> &'static str {
-    const STAYS_AWAY: &str = "for a while it claims the lock only if no other candidate does";
+    const STAYS_AWAY: &str = "lets the others take over first";
     match (from, reason) {
-        (_, Reason::WorkFailed) => "claims the lock again after a pause",
+        (_, Reason::WorkFailed) => "can lead again after a pause",
         (_, Reason::Resigned) | (PublicState::Leading, Reason::LockDeleted | Reason::LockOverwritten) => STAYS_AWAY,
-        (_, Reason::StoreReset | Reason::SeveralClusters | Reason::OtherLayout) => {
-            "does not claim the lock until this is fixed"
-        }
-        (_, Reason::AppUnhealthy) => "not in line until its application is healthy",
-        (_, Reason::PodDeleted) => "does not claim the lock again",
-        (_, Reason::OtherLock) => "not in line while a pod with another lock runs",
-        (_, Reason::NotEligible) => "observes, and claims the lock only when it may lead",
-        (_, Reason::Superseded) => "registers again when that process has ended",
+        (_, Reason::StoreReset | Reason::SeveralClusters | Reason::OtherLayout) => "does not lead until this is fixed",
+        (_, Reason::AppUnhealthy) => "does not lead until its application is healthy",
+        (_, Reason::PodDeleted) => "does not lead again",
+        (_, Reason::OtherLock) => "does not lead while a pod with another lock runs",
+        (_, Reason::NotEligible) => "is not ready to lead yet",
+        (_, Reason::Superseded) => "joins the election again when that process has ended",
         (
             _,
             Reason::Registered
@@ -140,7 +144,7 @@ const fn next_of_standby(from: PublicState, reason: Reason) -> &'static str {
             | Reason::LockDeleted
             | Reason::LockOverwritten
             | Reason::Stopped,
-        ) => "claims the lock when its turn comes",
+        ) => "is ready to lead",
     }
 }
 

@@ -14,7 +14,7 @@ use support::etcd::{EtcdCluster, EtcdOptions};
 use support::group::{LeadingAnswer, STEADY, SidecarGroup};
 
 /// What a leader logs after a move.
-const MOVED: &str = "moved the lock to a new lease";
+const MOVED: &str = "this replica keeps the lock";
 
 /// The lock key, or the first key of the queue. It sorts before `held`, which has the same revision.
 async fn key_of(etcd: &EtcdCluster, lead: &LeadingAnswer) -> Result<KeyValue> {

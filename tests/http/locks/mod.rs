@@ -205,7 +205,7 @@ async fn only_a_doubt_about_the_store_forbids_a_take_and_nothing_forbids_a_keep_
     let store = LockStore::file()?;
     let sidecar = start(&store).await?;
     for (why, status) in [
-        (NotLeading::StoreReset, 503),
+        (NotLeading::StoreReset { is_replicated: false }, 503),
         (NotLeading::OtherLock("web-2".into()), 503),
         (NotLeading::SeveralClusters, 503),
         (NotLeading::AppStarting(None), 200),

@@ -87,7 +87,7 @@ async fn a_wait_ends_with_the_owners_release_an_obstacle_or_the_stop() -> Result
     }
     sidecar.lock("DELETE", "a?owner=gives-up", 204).await?;
     assert_eq!(waiters[0].answer(false).await?.status, 412);
-    sidecar.publish(View { not_leading: Some(NotLeading::StoreReset), ..standby() });
+    sidecar.publish(View { not_leading: Some(NotLeading::StoreReset { is_replicated: false }), ..standby() });
     sidecar.lock("DELETE", "a?owner=first", 204).await?;
     assert_eq!(waiters[1].answer(false).await?.status, 503);
     sidecar.publish(standby());

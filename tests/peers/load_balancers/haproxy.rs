@@ -37,7 +37,7 @@ impl Balanced {
             let options = store.sidecar(host.name()).on(host).with(&LONG_ANSWERS);
             let sidecar = Sidecar::start(&options.with(&["--http", &format!("{}:4040", host.address())]))?;
             // A request to `/leader` would delay the release.
-            sidecar.wait_for_stdout(&["web-2 is the leader"])?;
+            sidecar.wait_for_log("web-2 is the leader")?;
             sidecars.push(sidecar);
         }
         assert!(!text.contains("192.0.2."), "the page names a server that the lab does not have: {text}");

@@ -164,6 +164,15 @@ fn add_recent_term(recent: &mut Vec<RecentTerm>, leader: &KnownLeader, now: Cloc
     if recent.first().is_some_and(|last| last.leader == *leader && last.ended.is_none()) {
         return;
     }
-    recent.insert(0, RecentTerm { leader: leader.clone(), seen_at: now.wall, ended: None, leaderless: None });
+    recent.insert(
+        0,
+        RecentTerm {
+            leader: leader.clone(),
+            seen_at: now.wall,
+            ended: None,
+            leaderless: None,
+            is_released_here: false,
+        },
+    );
     recent.truncate(RECENT_TERMS_MAX);
 }

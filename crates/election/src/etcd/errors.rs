@@ -39,6 +39,14 @@ pub enum CallErrorKind {
     Other,
 }
 
+impl CallErrorKind {
+    /// Whether the server responds, but does not serve this client until a person corrects a setting.
+    #[must_use]
+    pub const fn is_refusal(self) -> bool {
+        matches!(self, Self::Unauthenticated | Self::PermissionDenied | Self::Tls | Self::Unsupported(_))
+    }
+}
+
 /// Servers that speak etcd's protocol but cannot hold a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]

@@ -3,6 +3,8 @@
 /// How many candidates at the front of the line watch the lock key: the leader, the heir, and six more that claim the
 /// lock if the candidates ahead of them are alive but stuck. Most elections have fewer candidates. Each candidate that
 /// etcd notifies of a failover costs some tens of microseconds of etcd's time.
+/// The others learn of a new leader about 0.2 s later.
+/// If all eight have died, a failover can wait until their leases have expired.
 pub const FRONT_SIZE: usize = 8;
 
 /// The settings of a lock that consists of keys in etcd.

@@ -94,7 +94,7 @@ impl EtcdLock {
     /// Why no candidate can lead with this store, or why this candidate cannot lead until its process is restarted.
     pub(crate) fn obstacle(&self) -> Option<NotLeading> {
         if self.facts.has_seen_reset() {
-            return Some(NotLeading::StoreReset);
+            return Some(NotLeading::StoreReset { is_replicated: false });
         }
         if self.stores.agreement() == StoreAgreement::Disagreed {
             return Some(NotLeading::SeveralClusters);

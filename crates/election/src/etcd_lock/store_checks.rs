@@ -242,7 +242,7 @@ impl EtcdLock {
         }
         self.out.report(Notice::EndpointRefused { endpoint, pinned, found });
         self.out.push(Effect::Etcd(EtcdEffect::Redial(endpoint)));
-        self.requests.note_failure_if_no_endpoint_is_left(now.boot);
+        self.requests.note_failure_if_no_endpoint_is_left(now.boot, true);
     }
 
     /// The first registration decides which store is this candidate's. Earlier reads may have come from another one.

@@ -5,7 +5,7 @@ use bellwether_types::time::{ClockReading, Instant};
 
 use super::RecordLock;
 use crate::not_leading::NotLeading;
-use crate::record::{FOREIGN_SILENCE_MAX, SharedRecord};
+use crate::record::{FOREIGN_SILENCE_MAX, RecordKind, SharedRecord};
 use crate::view::{CandidateView, KnownLeader, RecordWait, StoreContact};
 
 impl RecordLock {
@@ -49,7 +49,7 @@ impl RecordLock {
     /// Why no candidate can lead with this record, or why this one must not with this store.
     pub(crate) fn obstacle(&self) -> Option<NotLeading> {
         if self.history.is_barred() {
-            return Some(NotLeading::StoreReset);
+            return Some(NotLeading::StoreReset { is_replicated: self.kind == RecordKind::Replicated });
         }
         NotLeading::of_record(self.observed.record()?, self.kind, self.settings.timings)
     }

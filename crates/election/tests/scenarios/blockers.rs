@@ -13,7 +13,7 @@ const VETOES: [(Blockers, Reason, NotLeading); 2] = [
     (
         Blockers { other_layout: false, reset_in: Some(Epoch(0)), held: None },
         Reason::StoreReset,
-        NotLeading::StoreReset,
+        NotLeading::StoreReset { is_replicated: false },
     ),
 ];
 
@@ -68,7 +68,7 @@ fn after_a_wipe_only_a_newcomer_with_a_higher_epoch_leads() {
     for epoch in 0..3 {
         scene = scene.restarted(T + NANO, with_epoch(epoch));
         scene.live(T);
-        assert_eq!(scene.view().not_leading, (epoch < 2).then_some(NotLeading::StoreReset));
+        assert_eq!(scene.view().not_leading, (epoch < 2).then_some(NotLeading::StoreReset { is_replicated: false }));
     }
 }
 
@@ -91,7 +91,7 @@ fn read_a_wiped_store(scene: &mut CandidateTest) -> EtcdModel {
     scene.end_watch(&WatchTarget::Lock, CallErrorKind::Unavailable);
     scene.pass(HEDGE);
     scene.answer(Operation::Observe);
-    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset { is_replicated: false }));
     before
 }
 

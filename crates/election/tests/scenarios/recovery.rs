@@ -420,7 +420,7 @@ fn a_store_that_is_reset_while_the_term_is_resumed_keeps_the_lease_for_the_earli
     scene.lose_all();
     scene.pass(R + MILLI * 100);
     scene.answer(Operation::Observe);
-    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset { is_replicated: false }));
     assert!(!scene.is_releasing());
 }
 

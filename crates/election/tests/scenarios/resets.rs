@@ -25,7 +25,7 @@ fn a_store_whose_revision_went_back_bars_a_leader_until_it_is_restarted() {
     scene.answer(Operation::Confirm);
     assert!(!scene.leads());
     assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::StoreReset)]);
-    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset { is_replicated: false }));
     assert!(!scene.is_releasing(), "earlier answers are still valid, so the lease is left to expire");
     scene.live(T * 5);
     assert!(!scene.leads() && scene.etcd.lock().is_none());
@@ -38,7 +38,7 @@ fn a_standby_barred_by_a_store_reset_observes_and_names_the_leader() {
     let mut scene = CandidateTest::new().heir();
     scene.etcd.wipe();
     scene.live(T * 2);
-    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset { is_replicated: false }));
     scene.rival_claims("web-7", LeaseId(70));
     scene.live(T);
     assert_eq!(scene.named_leader(), Some("web-7"));
@@ -130,7 +130,7 @@ fn a_revision_heard_of_too_late_to_be_used_bars_from_a_store_that_shows_less() {
         scene.etcd.revoke(RIVAL_LEASE);
         scene.live(T);
         assert_eq!(scene.leads(), !hears, "only a candidate that knows the later revision can detect the reset");
-        assert_eq!(scene.view().not_leading == Some(NotLeading::StoreReset), hears);
+        assert_eq!(scene.view().not_leading == Some(NotLeading::StoreReset { is_replicated: false }), hears);
     }
 }
 
@@ -148,7 +148,7 @@ fn a_lock_key_older_than_the_one_before_it_bars_a_candidate_though_no_revision_w
     scene.etcd.write_other_key();
     scene.etcd.restore_lock(backup);
     scene.live(T + R);
-    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset { is_replicated: false }));
     assert_eq!(scene.told(|notice| matches!(notice, Notice::StoreReset { .. })), 1);
 }
 
@@ -163,5 +163,5 @@ fn a_first_answer_that_comes_too_late_bars_from_a_store_that_shows_less() {
     scene.event(late);
     scene.etcd.wipe();
     scene.live(T);
-    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset { is_replicated: false }));
 }

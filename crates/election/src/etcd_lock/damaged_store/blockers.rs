@@ -38,7 +38,7 @@ impl Blocker {
     pub const fn not_leading(self) -> NotLeading {
         match self {
             Self::OtherLayout => NotLeading::OtherLayout,
-            Self::Reset(_) => NotLeading::StoreReset,
+            Self::Reset(_) => NotLeading::StoreReset { is_replicated: false },
         }
     }
 }

@@ -14,6 +14,8 @@ pub struct Reachability {
     /// When the newest request was sent that has had a response.
     pub last_round_trip: Option<Instant>,
     failing_since: Option<Instant>,
+    /// Whether etcd has refused the last request that failed.
+    is_refusal: bool,
     is_unreachable: bool,
     /// The last operation that etcd has refused for lack of a login or a permission. Only a success of the same
     /// operation clears this, because older versions of etcd still accept the keep-alives of such a user.
@@ -30,8 +32,9 @@ impl Reachability {
         self.last_round_trip = self.last_round_trip.max(Some(sent));
     }
 
-    pub fn note_failure(&mut self, now: Instant) {
+    pub fn note_failure(&mut self, now: Instant, is_refusal: bool) {
         self.failing_since.get_or_insert(now);
+        self.is_refusal = is_refusal;
     }
 
     /// etcd is unreachable when requests have failed for `timeout` without a response in between. Returns the change.
@@ -39,6 +42,7 @@ impl Reachability {
         let was_unreachable = self.is_unreachable;
         self.is_unreachable = self.failing_since.is_some_and(|since| now >= since.after(timeout));
         match (was_unreachable, self.is_unreachable) {
+            (false, true) if self.is_refusal => Some(Notice::StoreRefuses),
             (false, true) => Some(Notice::StoreSilent),
             (true, false) => Some(Notice::StoreBack),
             (false, false) | (true, true) => None,

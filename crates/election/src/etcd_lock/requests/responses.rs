@@ -92,7 +92,7 @@ impl Requests {
     ) {
         // An etcd that is out of space is still reachable: reads and renewals work.
         if error.kind != CallErrorKind::NoSpace {
-            self.reachability.note_failure(now);
+            self.reachability.note_failure(now, error.kind.is_refusal());
         }
         // An error has no header that would show which store it comes from.
         if error.kind == CallErrorKind::Corrupt && self.endpoints.is_trusted(endpoint) {
@@ -106,9 +106,9 @@ impl Requests {
     }
 
     /// If no endpoint gets requests any more, no other failure will show that etcd does not respond.
-    pub fn note_failure_if_no_endpoint_is_left(&mut self, now: Instant) {
+    pub fn note_failure_if_no_endpoint_is_left(&mut self, now: Instant, is_refusal: bool) {
         if self.endpoints.preferred().is_none() {
-            self.reachability.note_failure(now);
+            self.reachability.note_failure(now, is_refusal);
         }
     }
 
@@ -128,7 +128,7 @@ impl Requests {
 
     fn on_direct_failure(&mut self, now: Instant, sent: &SentRequest, error: CallError, out: &mut Outbox) {
         self.endpoints.note_failure(now, sent.endpoint, sent.call.operation(), error.kind);
-        self.note_failure_if_no_endpoint_is_left(now);
+        self.note_failure_if_no_endpoint_is_left(now, error.kind.is_refusal());
         out.report(failure_notice(sent.endpoint, sent.call.operation(), error));
     }
 

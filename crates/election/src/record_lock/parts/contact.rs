@@ -99,7 +99,11 @@ impl Contact {
     pub fn advance(&mut self, now: Instant, attempt_timeout: Duration) -> Option<Notice> {
         let is_silent = self.outage.as_ref().is_some_and(|outage| now >= outage.since.after(attempt_timeout));
         let has_changed = std::mem::replace(&mut self.is_silent, is_silent) != is_silent;
-        has_changed.then_some(if is_silent { Notice::StoreSilent } else { Notice::StoreBack })
+        has_changed.then_some(match &self.outage {
+            Some(Outage { refusal: Some(_), .. }) if is_silent => Notice::StoreRefuses,
+            Some(_) if is_silent => Notice::StoreSilent,
+            Some(_) | None => Notice::StoreBack,
+        })
     }
 
     pub fn deadline(&self, attempt_timeout: Duration) -> Option<Instant> {

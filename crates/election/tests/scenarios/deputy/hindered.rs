@@ -53,7 +53,7 @@ fn a_refused_standby_that_has_nothing_more_to_write_asks_the_store_again() {
     let mut stage = Stage::new(LEASE);
     stage.join_as(B, |replica| replica.is_refused = true);
     stage.live(K);
-    assert!(stage.replicas[B].has_told(|notice| *notice == Notice::StoreSilent));
+    assert!(stage.replicas[B].has_told(|notice| *notice == Notice::StoreRefuses));
     (0..STANDBYS_MAX).for_each(|_| stage.join());
     assert!(stage.replicas[B].has_told(|notice| *notice == Notice::StoreBack));
 }

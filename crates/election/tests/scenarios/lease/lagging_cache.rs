@@ -42,7 +42,7 @@ fn standby_in_a_busy_cluster() -> (LeaseCandidateTest, OpId) {
 }
 
 fn is_barred(stage: &LeaseCandidateTest) -> bool {
-    stage.view().not_leading == Some(NotLeading::StoreReset)
+    stage.view().not_leading == Some(NotLeading::StoreReset { is_replicated: false })
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn a_leader_stops_when_the_store_shows_lower_versions_than_before() {
     stage.api.restore(backup, false);
     stage.live(T * 3);
     assert!(!stage.leads());
-    assert_eq!(stage.view().not_leading, Some(NotLeading::StoreReset));
+    assert_eq!(stage.view().not_leading, Some(NotLeading::StoreReset { is_replicated: false }));
 }
 
 #[test]
@@ -35,7 +35,10 @@ fn an_older_object_shows_a_restore_although_the_version_of_the_store_has_grown()
     stage.live(T);
     stage.api.restore(backup.clone(), true);
     stage.live(T * 3);
-    assert_eq!((&stage.view().not_leading, stage.api.object()), (&Some(NotLeading::StoreReset), &backup));
+    assert_eq!(
+        (&stage.view().not_leading, stage.api.object()),
+        (&Some(NotLeading::StoreReset { is_replicated: false }), &backup)
+    );
 }
 
 #[test]
@@ -48,7 +51,7 @@ fn an_object_from_another_cluster_needs_a_higher_epoch() {
         });
         let mut stage = LeaseCandidateTest::of(api, settings_with_seed(8));
         stage.live(T * 3);
-        assert_eq!(stage.view().not_leading, Some(NotLeading::StoreReset));
+        assert_eq!(stage.view().not_leading, Some(NotLeading::StoreReset { is_replicated: false }));
 
         let mut stage = LeaseCandidateTest::of(stage.api, Settings { epoch: Epoch(1), ..settings_with_seed(9) });
         stage.live(T * 2);
@@ -71,5 +74,5 @@ fn a_read_is_compared_with_what_the_watch_has_shown_while_it_was_under_way() {
     stage.api.restore(backup, true);
     let answer = stage.carry_out(&read);
     stage.event(answer);
-    assert_eq!(stage.view().not_leading, Some(NotLeading::StoreReset));
+    assert_eq!(stage.view().not_leading, Some(NotLeading::StoreReset { is_replicated: false }));
 }

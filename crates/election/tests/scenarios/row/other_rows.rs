@@ -19,7 +19,10 @@ fn a_candidate_writes_nothing_on_a_server_with_fewer_failovers_and_goes_on_with_
         stage.fail_over(server(1, started), 0);
         let writes = stage.api.log().len();
         stage.live(T * 3);
-        assert_eq!((stage.view().not_leading.clone(), stage.api.log().len()), (Some(NotLeading::StoreReset), writes));
+        assert_eq!(
+            (stage.view().not_leading.clone(), stage.api.log().len()),
+            (Some(NotLeading::StoreReset { is_replicated: true }), writes)
+        );
         assert!(!stage.leads());
 
         stage.api = primary;

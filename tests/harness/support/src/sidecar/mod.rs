@@ -278,12 +278,6 @@ impl Sidecar {
         self.stdout.so_far()
     }
 
-    /// Waits until its stdout has exactly these lines. Requests may show an event before its line is written.
-    pub fn wait_for_stdout(&self, lines: &[&str]) -> Result<()> {
-        wait_for(&format!("{lines:?} on stdout"), || Ok(self.stdout() == lines))
-            .with_context(|| format!("{} has printed {:?}", self.identity(), self.stdout()))
-    }
-
     /// The lines of its log so far.
     #[must_use]
     pub fn log(&self) -> Vec<String> {

@@ -113,7 +113,8 @@ impl<S: Store> World<S> {
             view.is_some_and(|view| {
                 // Of two processes with one identity, the second never ends its start.
                 let is_twin = view.state == PublicState::Starting && self.has_twins();
-                (view.state == PublicState::Standby || is_twin) && view.not_leading != Some(NotLeading::StoreReset)
+                (view.state == PublicState::Standby || is_twin)
+                    && !matches!(view.not_leading, Some(NotLeading::StoreReset { .. }))
             }) && it.timings.promise().is_some()
                 && !it.features.observes
                 && it.identity != self.nodes[leader].identity
