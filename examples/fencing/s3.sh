@@ -1,6 +1,9 @@
 # shellcheck shell=sh disable=SC2154
 # Fenced writes to S3. Source this file, and set $epoch and $term first. OBJECT is the object's URL.
 # docs/fencing.md#object-storage says in which order a new leader calls the functions.
+#
+# This is tested against MinIO. The conditional header is x-goog-if-generation-match on Google Cloud Storage, and
+# If-Match on Azure.
 
 s3() {
   curl -sS --max-time 10 --aws-sigv4 "aws:amz:${AWS_REGION:-us-east-1}:s3" --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \

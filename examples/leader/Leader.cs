@@ -4,6 +4,8 @@ using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 
 /// <summary>Work that one process of all replicas does. Copy this file without its Main, and call Lead.</summary>
+/// <remarks>It cannot use a Unix socket. It exits at once on SIGTERM, and the work must end within a
+/// second of its cancellation.</remarks>
 public sealed class Leader
 {
     internal static Task Main() => Leader.Lead(async (leader, stop) =>

@@ -14,6 +14,8 @@
 //! serde_json = "1"
 //! tokio = { version = "1", features = ["macros", "rt", "time"] }
 //! ```
+//!
+//! It cannot use a Unix socket.
 
 use std::future::{Future, poll_fn};
 use std::{env, pin::pin, task::Poll, time::Duration};

@@ -5,6 +5,8 @@ using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 
 /// <summary>A job that one process of all replicas runs. Copy this file without its Main, and call Run.</summary>
+/// <remarks>It cannot use a Unix socket, and does not retry a failed job. It exits at once on SIGTERM, and the work must end within a
+/// second of its cancellation.</remarks>
 public sealed class Once
 {
     // Your scheduler makes this call every day at 02:00 UTC, in every process.

@@ -1,6 +1,8 @@
 //! Probes the application with a command, whose exit code shows the health. The command runs in its own process group.
 //! When the probe is over, nothing is left of this group, whether the command ended, was too slow, or this process
 //! stops.
+//!
+//! The group is killed when the probe times out, but keeps running if the sidecar gets SIGKILL.
 
 use std::io;
 use std::os::unix::process::CommandExt;

@@ -27,6 +27,7 @@ const NAIS_LEVELS: [(&str, &str); 4] =
     [("panic", "error"), ("fatal", "error"), ("warning", "warn"), ("trace", "debug")];
 
 /// Writes the settings of the replaced sidecar into our flags, and returns which sidecar that is.
+/// `GLOG_v` of instana's fork is not read. `BELLWETHER_LOG_LEVEL` replaces it.
 pub(super) fn translate(flags: &mut RunFlags, environment: &ProcessEnvironment, faults: &mut Faults) -> Option<Compat> {
     // While it is unknown which sidecar is replaced, its other flags cannot be checked.
     let compat = faults.read(&flags.compat.compat).ok()?;

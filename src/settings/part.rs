@@ -11,8 +11,9 @@ use crate::sidecar::Config;
 
 flags! {
     pub struct PartFlags under "Election" {
-        /// Run as an observer, which reports who the leader is but never competes for leadership. Not available with
-        /// bellwether exec [default: false]
+        /// Run as an observer, which reports who the leader is but never competes for leadership. Give it an identity
+        /// that no other replica uses. Its pod gets no role label. If it held the lock before a crash, it releases that
+        /// lock only with --state-dir. Not available with bellwether exec [default: false]
         never_lead: Flag<bool> = Takes::switch(),
     }
 }

@@ -14,9 +14,9 @@ const LINKS_MAX: usize = 40;
 
 flags! {
     pub struct StateFlags under "Restart without a failover" {
-        /// The directory in which the sidecar saves its leadership state. A leader that crashes and restarts within the
-        /// lease TTL then continues in the same term, without a failover. Each sidecar needs its own local directory,
-        /// such as an emptyDir or a directory in /run [default: none]
+        /// The directory in which the sidecar saves its leadership state. A leader that crashes and restarts before a
+        /// standby has taken over then continues in the same term. Each sidecar needs its own local directory, such
+        /// as an emptyDir or a directory in /run [default: none]
         state_dir: Flag<PathBuf> = Takes::path("DIR"),
     }
 }

@@ -157,7 +157,7 @@ mod soak {
         a_new_user_costs_no_term(1).await
     }
 
-    /// This needs two cores. On one, a standby cannot see that the other members take it (docs/limits.md).
+    /// This needs two cores. On one, a standby cannot see that the other members take it.
     #[tokio::test]
     async fn a_new_user_costs_no_term_with_three_members() -> Result<()> {
         a_new_user_costs_no_term(3).await

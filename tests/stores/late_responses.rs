@@ -158,7 +158,7 @@ mod slow {
     }
 }
 
-/// The table in docs/stores.md, with the default timings.
+/// The table in benches/README.md, with the default timings.
 mod soak {
     use super::*;
 

@@ -33,7 +33,8 @@ volumeMounts:
 
 {{/*
 A pod's annotations, with the volume of the binary among those that the cluster autoscaler may evict. It removes no node with another
-emptyDir on disk. In memory, the binary would count against the pod's memory limits. Takes a list of the arguments and the annotations.
+emptyDir on disk. In memory, the binary would count against the pod's memory limits. kubectl drain needs --delete-emptydir-data for it.
+Takes a list of the arguments and the annotations.
 */}}
 {{- define "bellwether.withEvictableBinary" -}}
 {{- $annotations := deepCopy (last .) -}}
@@ -47,8 +48,8 @@ emptyDir on disk. In memory, the binary would count against the pod's memory lim
 
 {{/*
 The flags that `bellwether exec` has besides the sidecar's, as a list. The kubelet signals only a container's first process, so the
-default kill mode is `mixed`. Bellwether refuses that mode with a drain timeout of 4 s or less. Takes a list of the arguments
-and the settings.
+default kill mode is `mixed`. Bellwether refuses that mode with a drain timeout of 4 s or less. The flag also overrides
+BELLWETHER_KILL_MODE from envFrom or the image, which a chart cannot see. Takes a list of the arguments and the settings.
 */}}
 {{- define "bellwether.execArguments" -}}
 {{- $config := (first .).config -}}

@@ -123,6 +123,7 @@ impl JobRecord {
     }
 
     /// Whether the last renewal is older than the TTL. This compares the clocks of two machines, so it proves nothing.
+    /// If the clocks differ by more than two thirds of the TTL, `bellwether status` can show a healthy run as lost.
     pub(super) fn is_overdue(&self, now: WallTime) -> bool {
         matches!(self.state, RunState::Running { keep_alive, renewed_at } if now.since(renewed_at) > keep_alive.ttl())
     }

@@ -25,6 +25,7 @@ use super::token::Token;
 use super::transport::{AttemptTimeout, Pool, Probes, Transport};
 
 /// The name of this program in the API server's audit log.
+/// An audit policy with `level: None` for the sidecar's account and `leases` hides the renewals, but also the changes of leader.
 const USER_AGENT: &str = concat!("bellwether/", env!("CARGO_PKG_VERSION"));
 
 /// How to reach the API server.

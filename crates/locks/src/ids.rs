@@ -30,6 +30,7 @@ impl Space {
     pub const ALL: [Self; 4] = [Self::Locks, Self::Members, Self::Shards, Self::Waiters];
 
     /// All indexes are below this.
+    /// A member that is leaving, is unhealthy or reports failed work takes two slots.
     pub const fn slots_max(self) -> u16 {
         match self {
             Self::Locks | Self::Members | Self::Waiters => SLOTS_MAX,

@@ -3,6 +3,9 @@
 //! A container's memory limit counts the kernel's buffers, and a peer that stops reading fills them. So a socket receives
 //! only a few chunks ahead, and takes no more to send while anything is unsent. That is slow over a distance, so the few
 //! sockets that receive the most get a large buffer.
+//!
+//! At a round trip of 100 ms, a socket with a large buffer carries about 2 MiB/s, an HTTP/2 stream 320 KiB/s, and
+//! others far less. Before Linux 5.14, more than 16 large transfers at once can stall.
 
 use std::cell::{Cell, RefCell};
 use std::io;

@@ -1,4 +1,8 @@
 //! When a connection to the next hop must end.
+//!
+//! With `tcp`, an idle connection looks like a busy one, so it delays a switchover by the answer validity. A connection
+//! to a frozen leader stays open while its client keeps sending, and one that is opened during a switchover may pass
+//! through the old leader's sidecar and end with it.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -50,6 +50,7 @@ const CONNECTIONS_MAX: u64 = 1024;
 /// The limit is never lower, however few files the process may open. The files in reserve cover these connections.
 const CONNECTIONS_MIN: u64 = 16;
 /// The open files that the port needs: two for each connection.
+/// With the API's files, a sidecar then needs a limit of 3,584.
 pub const FILES_WANTED: u64 = 2 * CONNECTIONS_MAX;
 
 /// Why the port has ended.

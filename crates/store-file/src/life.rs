@@ -2,6 +2,9 @@
 //! them has ended, so the others need not wait for the lease.
 //!
 //! The file contains its own device and inode. A copy has other ones, and nobody holds its `flock`: it proves nothing.
+//!
+//! After somebody has emptied the folder, the death of a running sidecar no longer shows. Standbys then wait for its
+//! lease, until the sidecars have been restarted.
 
 use std::fs::File;
 use std::io::{self, Write as _};

@@ -54,6 +54,7 @@ impl<'a> Mount<'a> {
 
     /// The root of a machine is a whole file system on a disk, or a subvolume of Btrfs. `/.dockerenv` proves nothing:
     /// virtual machines that were made from an image have it too.
+    /// A container that is stored on ZFS, or runs in a virtual machine of its own, is not recognised.
     fn is_of_a_container(&self) -> bool {
         match self.file_system {
             "btrfs" => self.source.contains("/subvolumes/"),

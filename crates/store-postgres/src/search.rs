@@ -1,4 +1,7 @@
 //! Finds the primary. All hosts are asked, because a former primary that has booted again accepts writes too.
+//!
+//! A new connection takes seven round trips with TLS and a password. A short `connect_timeout` makes no failover
+//! faster, because all hosts are tried at once, and another attempt starts beside one that hangs.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;

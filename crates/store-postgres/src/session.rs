@@ -22,6 +22,7 @@ const WAITING_COMMITS: &str = "SELECT '' FROM pg_stat_activity \
     WHERE wait_event = 'SyncRep' AND query_start < now() - interval '200 ms' LIMIT 1";
 
 /// Has a row while the server works on a statement with the label `$1`, or on its commit.
+/// This needs `track_activities`, which is on by default. Without it, a slow commit looks like a dead connection.
 const AT_WORK: &str = "SELECT '' FROM pg_stat_activity \
     WHERE state = 'active' AND starts_with(query, $1) AND wait_event_type IS DISTINCT FROM 'Client'";
 

@@ -112,6 +112,8 @@ impl LockHolder {
 
     /// The holder is silent after this time without a renewal, in which it has missed two. The interval of another
     /// program that holds a record is unknown, so it has its whole lease. No other program has more than some minutes.
+    /// An election inside etcd restarts this time. A leader in a queue does not publish its interval, so a read from
+    /// the store can call it silent if that interval is more than twice the default.
     #[must_use]
     pub fn silent_after(&self) -> Option<Duration> {
         let (lease, interval) = self.lease.zip(self.renewal_interval())?;

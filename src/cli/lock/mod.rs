@@ -33,6 +33,10 @@ command's processes have exited. Background processes that outlive the command a
 becomes 75, unless they are daemons with a session of their own. If the lock is lost, the command gets \
 SIGTERM, and a watchdog process kills it before the next holder can start.
 
+Signals are forwarded to the command's process group, and bellwether waits until the command has exited. A second \
+SIGTERM stops the command as if the lock were lost, and a third makes bellwether exit at once. After --max-run, the \
+command gets SIGTERM, and SIGKILL 10s later.
+
 The command inherits standard input, but has no controlling terminal. It gets the environment variables \
 BELLWETHER_TERM and BELLWETHER_EPOCH (together the fencing token), and BELLWETHER_INDEX (a number that tells \
 concurrent holders apart if you use --of).

@@ -45,7 +45,8 @@ invocation waits for the result, and exits with 0 only once the job has succeede
 unless --take-over repeats that run.
 
 A run lasts until all of the command's processes have exited. Background processes that outlive the command are \
-stopped after 5s. Exit code 0 then becomes 75, unless they are daemons with a session of their own.
+stopped after 5s. Exit code 0 then becomes 75, unless they are daemons with a session of their own. Some programs \
+start an agent by themselves, so end a script that uses gpg with gpgconf --kill gpg-agent.
 
 The command inherits standard input. It gets the environment variables BELLWETHER_JOB (the job's name), \
 BELLWETHER_RUN (the ID of this run), BELLWETHER_SLOT (the scheduled time) and BELLWETHER_START (1, or 2 if \

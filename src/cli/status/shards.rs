@@ -1,4 +1,6 @@
 //! The groups of shards, by replica.
+//!
+//! If no process works on a group any more, only the sidecars that once had a request for it still list it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
 //! `--lock queue`: one election together with programs that use etcd's own clients.
+//!
+//! Bellwether has no equivalent of Go's `Election.Proclaim` or `Election.Key`.
 
 mod candidate;
 

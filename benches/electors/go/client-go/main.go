@@ -34,6 +34,8 @@ func parse() *options {
 	flag.StringVar(&it.http, "http", "127.0.0.1:0", "for the application")
 	flag.StringVar(&it.telemetry, "telemetry", "127.0.0.1:0", "for Prometheus")
 	flag.DurationVar(&it.leaseDuration, "lease-duration", 15*time.Second, "LeaseDuration")
+	// RetryPeriod is Bellwether's --keepalive-interval, and RenewDeadline is --lease-ttl minus --safety-margin. If somebody
+	// removes the lock, a leader with these defaults can overlap with the next one for 22 s.
 	flag.DurationVar(&it.renewDeadline, "renew-deadline", 10*time.Second, "RenewDeadline")
 	flag.DurationVar(&it.retryPeriod, "retry-period", 2*time.Second, "RetryPeriod")
 	flag.Float64Var(&it.requestsPerSecond, "requests-per-second", 0,

@@ -19,6 +19,17 @@
 //! | `standby.rs` | standby | keeps a connection to the leader |
 //! | `pledge.rs` | standby | keeps the promise; when it may release |
 //! | `delayed_stop.rs` | standby | does not stop while the lock may name it |
+//!
+//! The wait for the whole lease remains if the leader is lost before it has a deputy. Choosing one takes 3 s if all
+//! replicas have just started, and on etcd up to 15 s after a restart of the leader's sidecar if its previous deputy is
+//! gone. The wait also remains if a standby is lost just after its claim, or stops before the store has responded to
+//! the claim. And it remains if PostgreSQL restarts while nobody leads, while the deputy is lost or releases, or
+//! shortly before the leader steps down.
+//!
+//! A leader that can send but receives nothing is replaced up to a second later, because its last pings still arrive.
+//! One that loses its deputy together with etcd's own leader keeps working, unless etcd's election needs a second
+//! round. It can take 30 s until a leader sees etcd's CORRUPT alarm. If the deputy crashes before that, the leader
+//! stops until etcd is repaired.
 
 mod appointment;
 mod callers;

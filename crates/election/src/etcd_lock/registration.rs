@@ -18,6 +18,7 @@ use crate::notice::Notice;
 use crate::reason::Reason;
 
 /// How long etcd may take to remove an expired lease. It checks every half second.
+/// A standby that was killed and restarted registers only after its previous lease has expired: up to 20 s by default.
 const LEASE_EXPIRY_SLACK: Duration = Duration::from_secs(1);
 
 impl EtcdLock {

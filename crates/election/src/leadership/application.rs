@@ -1,5 +1,8 @@
 //! Whether this candidate may lead at all. That depends on `--never-lead`, on the application's health, on the pods, and
 //! on the hook.
+//!
+//! A check that fails in a pod that is being deleted makes a planned stop, because an application often closes its port
+//! before its work has finished.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! A standby does not run its command, so nothing shows whether it would work there, and the replicas take turns. Only
 //! a failure makes a handover due, never the clock, because the run that has just begun may be the one that lasts.
+//!
+//! For `CALM` after such a handover, the replica's `--priority` does not count, so `--prefer-after` does not return
+//! leadership to it.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;

@@ -12,6 +12,8 @@ use crate::outbox::Outbox;
 use crate::reason::Reason;
 
 /// Whether the pod is being deleted.
+/// The sidecar sees a deletion only if it manages the role label or has `--app-health pod`, and a forced deletion only
+/// with the latter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Deletion {
     None,

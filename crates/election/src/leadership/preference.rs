@@ -17,6 +17,8 @@ use crate::succession::Standby;
 /// How many of the higher standbys are followed. One is enough, unless it fails again and again.
 const FOLLOWED_MAX: usize = 8;
 /// The wait grows to at most 64 times `--prefer-after`: five hours for five minutes.
+/// It doubles when the preferred replica loses the lock again within the wait, or within ten minutes if it has a
+/// worker.
 const DOUBLINGS_MAX: u32 = 6;
 
 /// The higher standbys, and how the last handover to one has ended.

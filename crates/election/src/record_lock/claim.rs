@@ -137,6 +137,7 @@ impl RecordLock {
     }
 
     /// When to claim the lock, if the record does not change until then.
+    /// If the listed standbys have died, the others claim after 0.3 s, or after 1.2 to 2.4 s with a Lease.
     fn claim_at(&self) -> Option<Instant> {
         let free_from = self.observed.free_from().filter(|_| self.wants_to_claim())?;
         let free_from = match self.released_to() {

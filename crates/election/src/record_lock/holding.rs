@@ -1,4 +1,7 @@
 //! The writes that acquire, renew and release the lock, and what their success means.
+//!
+//! If somebody changes only the duration or the term in the record, the leader writes the correct value again. In
+//! PostgreSQL or a file, its next renewal can overwrite any edit unnoticed.
 
 use std::time::Duration;
 

@@ -2,6 +2,9 @@
 //!
 //! After a change of server, candidates wait for the lease that the old record names. If the first write of a longer
 //! lease was lost, that is too short. So a holder leads only for the shortest lease that the record has named lately.
+//!
+//! For an hour after a change from 15 s to 60 s, or back, a leader survives only the outages that 15 s allow, but a
+//! restart of PostgreSQL can leave the election without a leader for 60 s.
 
 use std::time::Duration;
 

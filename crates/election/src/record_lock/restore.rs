@@ -1,6 +1,8 @@
 //! The signs of a restore. After one, the terms of a Lease could repeat, so this candidate must not lead until it is
 //! restarted. In other stores terms follow a clock, and a claim is above every term that its candidate has seen. But a
 //! server that has had fewer failovers may be a former primary, so the candidate does not lead while that one answers.
+//!
+//! The terms of a file can fall after a restore only if the system clock was set back too.
 
 use bellwether_types::ids::{Revision, Server};
 use bellwether_types::protections::Sabotage;

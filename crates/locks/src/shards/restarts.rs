@@ -1,5 +1,7 @@
 //! Delays the members of a replica that works only for short times. Each of them would move shards twice, and one whose
 //! sidecar crashes would leave them without an owner for a lease.
+//!
+//! A crash loop with long pauses, as Kubernetes makes them, can go unnoticed here. `--app-health pod` covers that case.
 
 use std::time::Duration;
 

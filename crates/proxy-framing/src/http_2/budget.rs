@@ -2,6 +2,8 @@
 //!
 //! h2 allows a hundred empty DATA frames in the whole life of a connection, which would cut a long stream whose sender
 //! flushes an empty buffer now and then. So the port keeps these frames from h2, and has a budget that refills.
+//!
+//! DATA frames that contain only padding still count towards h2's hundred.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;

@@ -238,6 +238,8 @@ impl Timings {
 
     /// How long a process that ends tries to release its lock. With a long lease it tries longer, because its
     /// deputy may be stopping too, and the first attempt may meet a dead connection.
+    /// With `--failover-time 3s` and a long lease, a stop during an outage can take 24 s in all. An earlier kill is
+    /// safe.
     pub fn last_release_time(&self) -> Duration {
         if self.has_long_lease() { self.drain_timeout.max(self.attempt_timeout * 2) } else { self.attempt_timeout }
     }

@@ -53,6 +53,7 @@ impl PromiseTimings {
 
     /// The length of a promise that leaves `requests` for the dismissal of a deputy that is lost right after it. That is
     /// the failover time, unless the store is slow.
+    /// A failover takes as long as the last promise, and a long one outlasts the store's recovery.
     pub fn length_for(self, requests: Duration) -> Duration {
         let needed = requests.saturating_add(self.ping_interval() + self.store_test_delay() + self.stop_time);
         let usual = self.failover_time.saturating_sub(self.margin);

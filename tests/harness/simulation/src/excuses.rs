@@ -1,7 +1,7 @@
 //! Every reason for which a judge lets a broken rule pass, or does not apply it.
 //!
-//! An excuse can hide a fault of the product. So each excuse quotes the condition that the manual states to users, and a
-//! batch prints how many runs have used it.
+//! An excuse can hide a fault of the product. So each excuse quotes the condition that the manual or the product's code
+//! states, and a batch prints how many runs have used it.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use strum::{IntoStaticStr, VariantArray};
 
 const GUARANTEE: &str = "docs/guarantee.md";
-const VERIFICATION: &str = "docs/verification.md";
+const VERIFICATION: &str = "crates/election/VERIFICATION.md";
 const LIMITS: &str = "docs/limits.md";
 
 /// Each variant says what the judge accepts.
@@ -123,12 +123,15 @@ impl Excuse {
             Self::DeletedClaim => (LIMITS, "Somebody deletes records one by one"),
             Self::FrozenHolder => (GUARANTEE, "read a 200 response and act on it a minute later"),
             Self::QueueOrder => (LIMITS, "the candidate with the oldest key leads"),
-            Self::SharedIdentity => ("docs/runbooks/README.md", "another process has its identity"),
+            Self::SharedIdentity => ("docs/runbooks/BellwetherNoLeader.md", "another process has its identity"),
             Self::ClientGoClaims => (LIMITS, "ignore Bellwether's ranking"),
-            Self::WaitingSuccessor => (LIMITS, "while it is not allowed to acquire the lock"),
-            Self::UnknownLease => (LIMITS, "has not yet read the leader's TTL waits for one minute"),
+            Self::WaitingSuccessor => ("crates/election/src/succession.rs", "it waits after a deletion in the store"),
+            Self::UnknownLease => (
+                "crates/election/src/etcd_lock/damaged_store/deleted_lock/waits.rs",
+                "The lease of a leader whose `held` key was not read",
+            ),
             Self::FullList => (LIMITS, "knows only the three listed standbys"),
-            Self::DeadFront => (LIMITS, "If all eight have died, a failover can wait"),
+            Self::DeadFront => ("crates/election/src/etcd/settings.rs", "If all eight have died, a failover can wait"),
             Self::BlockedPort => ("docs/deputy.md", "if the port is blocked"),
             Self::RaisedLease => ("docs/postgres.md", "leaders keep to the old lease TTL for one hour"),
         }

@@ -36,6 +36,7 @@ def post_with_requests(worker):
 
 
 def call_with_grpc(_worker):
+    # A client that connects to a list of addresses needs a single host name as its authority.
     options = [("grpc.lb_policy_name", "round_robin"), ("grpc.enable_http_proxy", 0), ("grpc.default_authority", "web")]
     return grpc.insecure_channel("ipv4:" + ",".join(ADDRESSES), options).unary_unary("/test.Work/Echo")
 
