@@ -175,6 +175,7 @@ label:
   # then checks nothing: see `appHealth.target`.
   enabled: true
   # -- Tool whose role label key and values to use: `bellwether`, `leader-labeler`, `leader-elector`, `patroni`, `spilo` or `vault`
+  # Two tools must not manage the same label, so stop the other tool's pods first: docs/migration.md#cut-over-without-two-leaders.
   preset: bellwether
   # -- Key of the label that shows a pod's role. Default: set by `label.preset`, normally `bellwether.dev/role`
   key: ""
@@ -292,6 +293,7 @@ sidecar:
     failureThreshold: 3
   # -- Stop a rollout whose new pods could not lead, by keeping them unready while an older pod leads
   # See docs/kubernetes.md#a-rollout-with-a-wrong-setting.
+  # Turn it off if the probe in `appHealth.target` succeeds only in a ready pod, for example because it goes through the pod's Service.
   rolloutGate: true
   # -- Additional flags for `bellwether run` or `bellwether exec`. A flag overrides the chart value for the same setting
   extraArgs: []

@@ -55,7 +55,8 @@ flags! {
     pub struct CommandHealthFlags under "Application health check" {
         /// Probe the command while it runs, like a liveness probe. A command that fails the check is stopped within
         /// --stop-timeout, and counts as failed with exit code 69. The targets (except pod) and the other health check
-        /// flags are those of --app-health, and the start grace begins anew with each run [default: no check]
+        /// flags are those of --app-health, and the start grace begins anew with each run. The replica leads, and gets the
+        /// leader's traffic, before the first probe has succeeded [default: no check]
         command_health: Flag<String> = Takes::text("TARGET"),
         /// How long after each start of the command the first probe of --command-health is sent. Use it for a program
         /// that passes the probe early, and then stops responding while it loads [default: 0s]

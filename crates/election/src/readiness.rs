@@ -64,6 +64,8 @@ impl Readiness {
         }
     }
 
+    /// A pod that its sidecar cannot read counts as not ready. So if no sidecar may read its pod, `--prefer-after` and a
+    /// missing worker cause no handover.
     pub(super) fn counts_as_ready(self) -> bool {
         self.turn() == 0
     }

@@ -153,6 +153,7 @@ impl Location {
     }
 
     /// The record of this election, of its named locks or of one of its jobs, in the folder of the packaged service.
+    /// If that service starts after this sidecar, both lead until this one notices, for up to one lease TTL.
     fn file_of_service(&self) -> Option<PathBuf> {
         // This needs no right to list the folder.
         let records = [self.names.record(), self.names.locks()].map(|name| Path::new(SERVICE_FOLDER).join(name));

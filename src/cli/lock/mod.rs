@@ -35,7 +35,8 @@ SIGTERM, and a watchdog process kills it before the next holder can start.
 
 Signals are forwarded to the command's process group, and bellwether waits until the command has exited. A second \
 SIGTERM stops the command as if the lock were lost, and a third makes bellwether exit at once. After --max-run, the \
-command gets SIGTERM, and SIGKILL 10s later.
+command gets SIGTERM, and SIGKILL 10s later. A child process that should finish after SIGTERM needs its own process \
+group, for example from setsid.
 
 The command inherits standard input, but has no controlling terminal. It gets the environment variables \
 BELLWETHER_TERM and BELLWETHER_EPOCH (together the fencing token), and BELLWETHER_INDEX (a number that tells \

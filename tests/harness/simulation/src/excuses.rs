@@ -130,7 +130,7 @@ impl Excuse {
                 "crates/election/src/etcd_lock/damaged_store/deleted_lock/waits.rs",
                 "The lease of a leader whose `held` key was not read",
             ),
-            Self::FullList => (LIMITS, "knows only the three listed standbys"),
+            Self::FullList => (LIMITS, "a leader that looks for a successor knows only those"),
             Self::DeadFront => ("crates/election/src/etcd/settings.rs", "If all eight have died, a failover can wait"),
             Self::BlockedPort => ("docs/deputy.md", "if the port is blocked"),
             Self::RaisedLease => ("docs/postgres.md", "leaders keep to the old lease TTL for one hour"),
