@@ -103,6 +103,8 @@
 - [1.36/bare, '--if-leader', 0]
 # Also without the role label, a copy of the pod must not lead.
 - [1.36/label-off, 'name: BELLWETHER_POD_ELECTION$', 1]
+# The observer in the test pod is no such copy.
+- [1.36/lease, 'name: BELLWETHER_POD_ELECTION$', 1]
 # Without a workload there are no replicas. An account that the chart does not own gets the rights and the policies.
 - [1.36/no-workload, 'kind: (Deployment|StatefulSet|PodDisruptionBudget|MutatingAdmissionPolicy)$', 0]
 - [1.36/no-workload, '^    name: "web"$', 1]

@@ -49,7 +49,7 @@ pub(super) async fn check_health(
         && tracker.uid.as_ref() == Some(&pod.uid)
         && all_clients_have_ended(&pod, config.pod.container.as_deref(), clock::now().wall)
     {
-        info!("the pod's other containers have ended, so no application relies on an earlier answer");
+        info!("the application's containers have ended");
         reports.send(AppHealthReport::NobodyAsks).await.ok();
     }
     // The driver would take the end of this task for a bug.

@@ -71,9 +71,7 @@ impl SidecarLocks {
     pub(super) fn end_by(&mut self, now: Instant, deadline: Instant) {
         if self.ends_by.is_none() {
             let left = deadline.since(now).as_secs_f64();
-            info!(
-                "the pod is being deleted: the lead, named locks and shards end with its grace period, in {left:.0}s"
-            );
+            info!("the pod is being deleted, and has {left:.0}s to stop");
         }
         if self.ends_by.replace(deadline) != Some(deadline) {
             self.client.end_by(deadline);

@@ -203,9 +203,12 @@ once. Kubernetes 1.28 sends SIGTERM to both together.
 {{- $endsEarly := and $settings.native (semverCompare "<1.29-0" (index . 0).root.Capabilities.KubeVersion.Version) -}}
 {{- /* The failover time and the lease of sessions are arguments too. The variables keep `bellwether lock` from using a long lease. */ -}}
 {{- include "bellwether.downwardEnv" . }}
+{{- /* The pod of `helm test` lacks the election's label on purpose, which deserves no warning. */}}
+{{- if not (index . 0).isTest }}
 # Empty in a copy from `kubectl debug --copy-to`, which has no labels. The sidecar then only observes.
 - name: BELLWETHER_POD_ELECTION
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ $settings.electionKey }}']"}}
+{{- end }}
 # Empty unless the pod is a Job's. Such a pod leads only while no other pod can.
 - name: BELLWETHER_POD_JOB
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/job-name']"}}

@@ -63,6 +63,7 @@ it needs to run beside the replicas and to reach their store. `testName` and `te
     {{- end -}}
   {{- end -}}
   {{- $watcher = set (omit $ "hostNetwork" "runAsRoot") "config" $config -}}
+  {{- $_ := set $watcher "isTest" true -}}
 {{- end -}}
 apiVersion: v1
 kind: Pod

@@ -68,7 +68,7 @@ impl DeputyLog {
 
     pub(super) fn gives_up(self) {
         warn!(
-            "this deputy stops. It has seen no dismissal, and could not release the lock. If the leader is lost or cannot \
+            "this sidecar stops although the leader may still count on it as its deputy. If the leader is lost or cannot \
              write to the store, nobody may lead for up to {}",
             self.lease_ttl
         );
@@ -136,7 +136,7 @@ pub(super) fn slowed(failover_time: Duration) {
 
 pub(super) fn delays_stop(patience: Duration) {
     info!(
-        "this deputy stops when it is dismissed, or has released the lock. It waits {} or more while its leader is connected",
+        "this sidecar is the deputy, so it stops only when the leader no longer counts on it, which can take {} or more",
         HumanDuration(Duration::from_secs(patience.as_secs()))
     );
 }

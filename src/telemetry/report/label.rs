@@ -139,7 +139,7 @@ impl LabelReporter {
             ApiOperation::DeletionCost => ("a ReplicaSet that shrinks may remove the leader's pod first", false),
             ApiOperation::LockLabel => ("other pods may not see which store or lock this pod uses", false),
             ApiOperation::LockCheck => ("pods with another lock cannot be found", true),
-            ApiOperation::Status => ("the pod's state cannot be read, and its last known state stays valid", true),
+            ApiOperation::Status => ("changes of the pod's state go unnoticed", true),
             ApiOperation::Lease => ("the lock cannot be read, renewed or acquired", true),
             ApiOperation::LeaseWatch => ("the lock cannot be watched, and its changes are noticed late", true),
             ApiOperation::Get | ApiOperation::List | ApiOperation::Watch | ApiOperation::Patch => {
@@ -165,7 +165,10 @@ impl LabelReporter {
                 ", because the API server refuses the change; if an admission policy is the cause, allow this sidecar \
                  to change its label and annotation"
             }
-            ApiCode::Unauthorized => ", because the token is not accepted; it is read again at every attempt",
+            ApiCode::Unauthorized => {
+                ", because the API server does not accept the service account token, as after the pod or its account was \
+                 deleted; the token is read again at every attempt"
+            }
             ApiCode::NotFound => "; check --pod-name and --pod-namespace, or the pod is being deleted",
             ApiCode::Conflict | ApiCode::Throttled | ApiCode::Timeout | ApiCode::Unavailable | ApiCode::Other => {
                 let why = "because a request to the API server failed; trying again";

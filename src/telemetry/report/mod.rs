@@ -265,7 +265,7 @@ impl Reporter {
         let next = match kind {
             CallErrorKind::Unavailable | CallErrorKind::Timeout | CallErrorKind::Other => {
                 if self.endpoints.len() > 1 {
-                    "trying again, and the other endpoints as well"
+                    "trying again, also with the other endpoints"
                 } else {
                     "trying again; it is the only endpoint"
                 }
@@ -283,7 +283,7 @@ impl Reporter {
             CallErrorKind::Unsupported(_) => "not using this endpoint",
             CallErrorKind::Tls => "trying again",
         };
-        warn!(endpoint = url, operation, code, error = message, "etcd failed: {next}");
+        warn!(endpoint = url, operation, code, error = message, "a request to etcd failed; {next}");
     }
 
     fn store_silent(&mut self) {

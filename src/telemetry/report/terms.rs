@@ -21,9 +21,9 @@ pub(super) fn ended(leader: &KnownLeader, how: TermEnd, is_deputy: bool) {
 }
 
 pub(super) fn replaced(former: &KnownLeader, how: TermEnd, time: Option<Leaderless>) {
+    let Some(Leaderless { min, max }) = time else { return };
     let (term, epoch) = (former.term.token.0, former.term.epoch.0);
-    let (leaderless_min_ms, leaderless_max_ms) =
-        (time.map(|it| millis(it.min)), time.and_then(|it| it.max).map(millis));
+    let (leaderless_min_ms, leaderless_max_ms) = (millis(min), max.map(millis));
     let sentence = format!("after {}, {}", printable(former.identity.as_str()), leaderless_sentence(time));
     if how.is_unplanned() {
         warn!(leaderless_min_ms, leaderless_max_ms, term, epoch, "{sentence}");
