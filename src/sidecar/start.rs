@@ -97,7 +97,7 @@ pub(super) async fn start(config: &mut Config) -> Result<Process, SidecarError> 
         locks,
         shared,
         metrics,
-        reporter: Reporter::new(me, &config.pod_label, config.compat),
+        reporter: Reporter::new(me, &config.pod_label, config.compat.filter(|_| !config.runs_a_command())),
         lead_events: LeadEvents::new(me.identity.clone()),
         unlogged: Vec::new(),
         signals,

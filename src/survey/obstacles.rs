@@ -24,8 +24,10 @@ const APPLICATION_START_DELAY: Duration = Duration::from_mins(5);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after a test of the store that has found nothing. Each test opens connections.
 const RETEST_DELAY: Duration = Duration::from_mins(1);
-/// Each kind of warning is recorded this seldom. The API server keeps an event for an hour, so a lasting fault always has one.
+/// A warning about a fault that lasts is recorded this seldom. The API server keeps an event for an hour, so a lasting fault always has one.
 const REPEAT_INTERVAL: Duration = Duration::from_mins(30);
+/// After the election has worked for this long, the next fault is a new one, and gets a warning of its own.
+const RECOVERY_TIME: Duration = Duration::from_secs(20);
 
 /// The store is an etcd that the chart has installed together with the sidecars.
 #[derive(Clone, Debug)]
@@ -69,7 +71,7 @@ impl Obstacles {
             if self.views.borrow().ends_by.is_none() {
                 record_event(note);
             }
-            sleep(REPEAT_INTERVAL).await;
+            timeout(REPEAT_INTERVAL, self.wait_until_lasting(RECOVERY_TIME, is_working)).await.ok();
         }
     }
 
@@ -189,6 +191,10 @@ fn wait_for_pods(view: &View) -> Option<String> {
 
 fn is_connected(view: &View) -> bool {
     view.contact == StoreContact::Connected
+}
+
+fn is_working(view: &View) -> bool {
+    is_connected(view) && view.leader.is_some() && view.ability == Ability::Able && why_stopped(view).is_none()
 }
 
 fn is_reset(view: &View) -> bool {

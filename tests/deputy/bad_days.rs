@@ -69,7 +69,7 @@ async fn the_default_deputy_replaces_a_leader_and_its_lack_is_no_fault() -> Resu
     port.heal();
     wait_for("the leader has a deputy", || Ok(deputy_of(&leader)?.is_some()))?;
     leader.kill9()?;
-    standby.wait_for_log("releasing its lock")?;
+    standby.wait_for_log("releases its lock")?;
     standby.wait_until_leading().map(drop)
 }
 

@@ -101,9 +101,6 @@ async fn after_a_release_by_the_deputy_another_successor_says_that_the_leader_fe
     }
     fixture.sidecar("web-0")?.kill9()?;
     let note = wait_for_note(&fixture, "web-2", "web-2 became leader")?;
-    ensure!(
-        note.contains("web-0 crashed, hung or was cut off, so a standby or bellwether force-release released"),
-        "{note}"
-    );
+    ensure!(note.contains("web-0 crashed, hung or was cut off, so its deputy released"), "{note}");
     Ok(())
 }

@@ -69,7 +69,8 @@ fn a_full_quota_gets_one_advice_and_nobody_gives_up() -> Result<()> {
         ("the election", sidecar.wait_for_log("the lock cannot be read, renewed or acquired")?),
     ];
     let advice = format!("raise the quota on Leases in the namespace {namespace}");
-    let is_right = |said: &str| said.contains(&advice) && !said.contains("rbac") && !said.contains("right is missing");
+    let is_right =
+        |said: &str| said.contains(&advice) && !said.contains("rbac") && !said.contains("permission is missing");
     let wrong: Vec<_> = said.iter().filter(|(_, said)| !is_right(said)).collect();
     ensure!(wrong.is_empty(), "{wrong:#?}");
 

@@ -25,13 +25,23 @@ const VALUES: [(&str, &str); 21] = [
     ("--priority", "election.priority"),
 ];
 
-/// Adds the value for each flag in the note, unless the note names that value already.
+/// Adds the values to each clause that names their flags, unless the note names them already. They are not appended to the
+/// note, because it can end with a command to paste.
 pub(super) fn with_chart_values(note: &str) -> String {
-    let has_word =
-        |word: &str| note.split(|letter: char| !letter.is_alphanumeric() && letter != '-').any(|it| it == word);
-    let missing = VALUES.iter().filter(|(flag, value)| has_word(flag) && !note.contains(value));
-    let named: Vec<_> = missing.map(|(flag, value)| format!("{flag} is {value}")).collect();
-    if named.is_empty() { note.to_owned() } else { format!("{note} (in the charts, {})", named.join(", ")) }
+    let mut explained = String::new();
+    for clause in note.split_inclusive([',', ';']) {
+        let words = clause.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
+        let values = words.filter_map(|word| Some(VALUES.iter().find(|(flag, _)| *flag == word)?.1));
+        let mut missing: Vec<_> = values.filter(|value| !note.contains(value) && !explained.contains(value)).collect();
+        missing.dedup();
+        let text = clause.trim_end_matches([',', ';']);
+        explained += text;
+        if !missing.is_empty() {
+            explained.extend([" (", &missing.join(" and "), " in the charts)"]);
+        }
+        explained += &clause[text.len()..];
+    }
+    explained
 }
 
 #[cfg(test)]
@@ -41,9 +51,11 @@ mod tests {
     #[test]
     fn a_flag_gets_its_value_once() {
         assert_eq!(
-            with_chart_values("correct --etcd-endpoints, or --lock-key; see --etcd-endpoints"),
-            "correct --etcd-endpoints, or --lock-key; see --etcd-endpoints (in the charts, --etcd-endpoints is \
-             etcd.endpoints, --lock-key is election.lockKey)"
+            with_chart_values(
+                "add --lock queue, correct --election or --namespace; see --lock, then: etcdctl del /web"
+            ),
+            "add --lock queue (lock.kind in the charts), correct --election or --namespace (election.name and \
+             election.namespace in the charts); see --lock, then: etcdctl del /web"
         );
         for complete in ["web-1 became leader", "use --epoch 2 (election.epoch in the charts)"] {
             assert_eq!(with_chart_values(complete), complete);

@@ -267,6 +267,9 @@ fn status_message(status: &Status) -> String {
             "the response is larger than 4 MiB, so another program has written huge values among this election's keys; \
              find them with etcdctl get --prefix, stop that program, and delete its keys, but never a held lock key"
         }
+        said if said.contains("missing grpc-status trailer") => {
+            "the stream has ended early, as when etcd stops or restarts"
+        }
         said => said,
     };
     message.to_owned()

@@ -37,7 +37,7 @@ impl DeputyLog {
                  {lease_ttl}; a standby on another machine would replace it"
             );
         } else {
-            info!("{deputy} is the deputy: this standby watches the leader, and releases the lock if the leader fails");
+            info!("{deputy} is the deputy: it watches this leader, and releases the lock if this leader fails");
         }
     }
 
@@ -45,14 +45,12 @@ impl DeputyLog {
         let deputy = printable(deputy.as_str());
         match why {
             Dismissal::Silent => {
-                self.lack(format_args!(
-                    "{deputy} is no longer the deputy: it has not responded to a heartbeat in time"
-                ));
+                self.lack(format_args!("replacing the deputy {deputy}: it has not responded to a heartbeat in time"));
             }
-            Dismissal::Closed => info!("{deputy} is no longer the deputy: it stops, or its connection has ended"),
-            Dismissal::Replaced => info!("{deputy} is no longer the deputy: another standby is better suited"),
+            Dismissal::Closed => info!("replacing the deputy {deputy}: it stops, or its connection has ended"),
+            Dismissal::Replaced => info!("replacing the deputy {deputy}: another standby is better suited"),
             Dismissal::Corrupt => {
-                info!("{deputy} is no longer the deputy: etcd is corrupt, and would refuse its release");
+                info!("replacing the deputy {deputy}: etcd is corrupt, and would refuse its release");
             }
         }
     }

@@ -64,7 +64,9 @@ pub(super) fn end_sentence(leader: &KnownLeader, how: TermEnd, is_deputy: bool) 
             format!("{name} crashed, hung or was cut off, so this sidecar released its lock")
         }
         TermEnd::ReleasedByDeputy => {
-            format!("{name} crashed, hung or was cut off, so a standby or bellwether force-release released its lock")
+            format!(
+                "{name} crashed, hung or was cut off, so its deputy released its lock (or somebody ran bellwether force-release)"
+            )
         }
         TermEnd::Unknown => format!("the term of {name} is over, and this sidecar could not see how it ended"),
     }

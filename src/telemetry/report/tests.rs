@@ -80,16 +80,14 @@ fn line_of(from: PublicState, to: PublicState, reason: Reason, term: Option<Term
 fn a_transition_says_reason_term_and_what_comes_next() {
     use PublicState::{Jeopardy, Leading, Standby, StandingDown, Starting};
     let term = Some(Term { epoch: Epoch(4), token: Revision(48213) });
-    let stays_away = "lets the others take over first";
     for (from, to, reason, parts) in [
         (Leading, Jeopardy, Reason::UntilPassed, &["leading", "jeopardy", "until_passed", "term=48213", "epoch=4"][..]),
         (Leading, Jeopardy, Reason::UntilPassed, &["WARN", "/leader responds with 503", "same term continues"]),
-        (Leading, Standby, Reason::LockDeleted, &["WARN", "its lock is gone", "/leader responds with 503", stays_away]),
-        (Jeopardy, Standby, Reason::LockDeleted, &["WARN", "is ready to lead"]),
+        (Leading, Standby, Reason::LockDeleted, &["WARN", "its lock is gone", "/leader responds with 503"]),
+        (Jeopardy, Standby, Reason::LockDeleted, &["WARN", "no longer the leader"]),
         (Leading, Standby, Reason::LockOverwritten, &["another client has overwritten the lock"]),
         (Leading, Standby, Reason::LeaseLost, &["its lease has expired"]),
-        (Starting, Standby, Reason::NotEligible, &["does not try to lead, because it was started with --never-lead"]),
-        (StandingDown, Standby, Reason::Resigned, &["INFO", stays_away]),
+        (Starting, Standby, Reason::Registered, &["INFO", "does not lead, because it was started with --never-lead"]),
         (Standby, StandingDown, Reason::Stopped, &["the lock is released"]),
     ] {
         let line = line_of(from, to, reason, term);
@@ -162,7 +160,7 @@ fn the_deputy_says_that_it_has_released_the_lock() {
     let leader = KnownLeader { identity: Identity::new("web-0"), term: Term { epoch: Epoch(4), token: Revision(3) } };
     let ended = |is_deputy| Notice::TermEnded { leader: leader.clone(), how: TermEnd::ReleasedByDeputy, is_deputy };
     let log = reported(&[ended(true), ended(false)]);
-    assert!(log[0].contains("this sidecar released") && log[1].contains("or bellwether force-release"), "{log:?}");
+    assert!(log[0].contains("this sidecar released") && log[1].contains("its deputy released"), "{log:?}");
 }
 
 #[test]

@@ -6,8 +6,7 @@ use bellwether_types::ids::Term;
 use bellwether_types::named::Named as _;
 use tracing::{info, warn};
 
-const RELEASED_OR_EXPIRED: &str =
-    "it could not keep the lock: its deputy may have released it, or its lease has run out";
+const RELEASED_OR_EXPIRED: &str = "its lock has expired, or its deputy has released it";
 
 /// Logs that the candidate changed its state, why, and what it does next.
 pub(super) fn transition(
@@ -26,29 +25,27 @@ pub(super) fn transition(
             // The lock does not show who has released it.
             let is_gone = from == PublicState::Jeopardy && matches!(reason, Reason::LockDeleted | Reason::LeaseLost);
             let why = if is_gone && has_deputies { RELEASED_OR_EXPIRED } else { why_ended(reason) };
-            format!(
-                "no longer the leader: {why}; /leader responds with 503; this replica {}",
-                next_of_standby(from, reason)
-            )
+            format!("no longer the leader: {why}; /leader responds with 503")
         }
-        PublicState::Standby if let (Reason::NotEligible, Some(why)) = (reason, obstacle) => {
-            format!("standby: this replica does not try to lead, because {}", printable(&why.sentence()))
-        }
-        PublicState::Standby => format!("standby: this replica {}", next_of_standby(from, reason)),
+        PublicState::Standby => obstacle.map_or_else(
+            || "standby: this replica is ready to lead".to_owned(),
+            |why| format!("standby: this replica does not lead, because {}", printable(&why.sentence())),
+        ),
         PublicState::Leading if from == PublicState::Starting => {
             "leading: the term continues after the restart of this sidecar; /leader responds with 200".to_owned()
         }
         PublicState::Leading => "leading: /leader responds with 200".to_owned(),
         PublicState::Jeopardy => format!(
             "this leader is in jeopardy, because {}; /leader responds with 503; the same term continues if it can renew \
-             the lock before another replica acquires it",
+             the lock before that expires or is released",
             why_ended(reason)
         ),
         PublicState::StandingDown if held => {
             let was_told = matches!(reason, Reason::Resigned | Reason::Stopped);
             let why = if was_told { String::new() } else { format!(", because {}", why_ended(reason)) };
             format!(
-                "standing down{why}: /leader responds with 503; the lock is released as soon as the leader's work has ended"
+                "standing down{why}: /leader responds with 503; the lock is released when the last 200 has expired and \
+                 the leader's work has ended"
             )
         }
         PublicState::StandingDown => "standing down: this standby leaves the election".to_owned(),
@@ -75,7 +72,7 @@ pub(super) fn drain_cut_short(reason: Reason) {
 pub(super) fn why_ended(reason: Reason) -> &'static str {
     match reason {
         Reason::UntilPassed => {
-            "it could not renew its lock in time: the store did not respond, or this sidecar was paused"
+            "it could not renew its lock in time: its requests to the store failed, or this sidecar was paused"
         }
         Reason::StreamEnded => "it lost its connection to the store, and could not renew its lock in time",
         Reason::PromiseEnded => "it could reach neither its deputy nor the store in time, or this sidecar was paused",
@@ -107,44 +104,6 @@ pub(super) fn why_ended(reason: Reason) -> &'static str {
         | Reason::Claimed
         | Reason::Adopted
         | Reason::Resumed => reason.as_str(),
-    }
-}
-
-/// What a new standby does next, as the rest of a sentence about it.
-const fn next_of_standby(from: PublicState, reason: Reason) -> &'static str {
-    const STAYS_AWAY: &str = "lets the others take over first";
-    match (from, reason) {
-        (_, Reason::WorkFailed) => "can lead again after a pause",
-        (_, Reason::Resigned) | (PublicState::Leading, Reason::LockDeleted | Reason::LockOverwritten) => STAYS_AWAY,
-        (_, Reason::StoreReset | Reason::SeveralClusters | Reason::OtherLayout) => "does not lead until this is fixed",
-        (_, Reason::AppUnhealthy) => "does not lead until its application is healthy",
-        (_, Reason::PodDeleted) => "does not lead again",
-        (_, Reason::OtherLock) => "does not lead while a pod with another lock runs",
-        (_, Reason::NotEligible) => "is not ready to lead yet",
-        (_, Reason::Superseded) => "joins the election again when that process has ended",
-        (
-            _,
-            Reason::Registered
-            | Reason::Inherited
-            | Reason::Outranked
-            | Reason::KubeletSilent
-            | Reason::PodNotReady
-            | Reason::PodUnread
-            | Reason::JobPod
-            | Reason::NoWorker
-            | Reason::WorkFinished
-            | Reason::Claimed
-            | Reason::Adopted
-            | Reason::Resumed
-            | Reason::UntilPassed
-            | Reason::PromiseEnded
-            | Reason::ClockJumped
-            | Reason::StreamEnded
-            | Reason::LeaseLost
-            | Reason::LockDeleted
-            | Reason::LockOverwritten
-            | Reason::Stopped,
-        ) => "is ready to lead",
     }
 }
 

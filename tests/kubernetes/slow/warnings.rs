@@ -1,12 +1,14 @@
 //! Warning events that say why nobody leads. A sidecar records them only after a while, so the cases of a test run together.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use etcd_client::Permission;
-use support::SidecarOptions;
 use support::etcd::security::{LOCK_KEY, SIDECAR, Security};
 use support::etcd::{EtcdCluster, EtcdOptions};
 use support::ports::free_loopback_address;
 use support::postgres::{PASSWORD, Postgres, USER, url_of};
+use support::{SidecarOptions, wait_for};
 
 use crate::events::{wait_for_warning, warnings};
 use crate::fixture::{ELECTION, LONG_LEASE, PodFixture, RULES, pod_options};
@@ -66,6 +68,21 @@ async fn a_sidecar_that_cannot_use_etcd_names_the_cause() -> Result<()> {
         ensure!(notes.len() == count, "{pod}: {notes:?}");
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn a_fault_that_follows_a_recovery_gets_a_warning_of_its_own() -> Result<()> {
+    let mut fixture = PodFixture::shared(&[&["--lock=lease"]]).await?;
+    grant_on_leases(&fixture, "get, list, watch")?;
+    start(&mut fixture, "web", "web", &[], &[])?;
+    wait_for_warning(&fixture, "web", &["cannot use"])?;
+    grant_on_leases(&fixture, "get, list, watch, create, update")?;
+    fixture.wait_for("web", |status, _| status == 200)?;
+    // Longer than `RECOVERY_TIME`.
+    tokio::time::sleep(Duration::from_secs(25)).await;
+    grant_on_leases(&fixture, "get, list, watch, create")?;
+    fixture.wait_for("web", |status, _| status == 503)?;
+    wait_for("a second warning", || Ok(warnings(&fixture, "web")?.len() == 2))
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ pub struct Reachability {
     /// When the newest request was sent that has had a response.
     pub last_round_trip: Option<Instant>,
     failing_since: Option<Instant>,
-    /// Whether etcd has refused the last request that failed.
+    /// Whether etcd has refused one of the requests that have failed since then. Another member may be down meanwhile.
     is_refusal: bool,
     is_unreachable: bool,
     /// The last operation that etcd has refused for lack of a login or a permission. Only a success of the same
@@ -25,7 +25,7 @@ pub struct Reachability {
 impl Reachability {
     pub const fn note_response(&mut self, now: Instant) {
         self.responded_at = Some(now);
-        self.failing_since = None;
+        (self.failing_since, self.is_refusal) = (None, false);
     }
 
     pub fn note_round_trip(&mut self, sent: Instant) {
@@ -34,7 +34,7 @@ impl Reachability {
 
     pub fn note_failure(&mut self, now: Instant, is_refusal: bool) {
         self.failing_since.get_or_insert(now);
-        self.is_refusal = is_refusal;
+        self.is_refusal |= is_refusal;
     }
 
     /// etcd is unreachable when requests have failed for `timeout` without a response in between. Returns the change.
