@@ -82,8 +82,10 @@ etcd:
       # To change this after installation, you must stop all pods: docs/kubernetes.md#the-trial-etcd.
       enabled: null
       # -- Size of the trial etcd's PersistentVolumeClaim, or of its emptyDir without persistence
+      # Kubernetes cannot change the size or the class of the claim in an existing StatefulSet, so uninstall the release first.
       size: 1Gi
       # -- StorageClass of the trial etcd's volume. Default: the cluster's default StorageClass
+      # In kind, minikube and k3s, the volume is tied to one node. If you drain that node, nobody leads until you uncordon it.
       storageClassName: ""
     # -- IP address on which the trial etcd listens. With `0.0.0.0`, etcd accepts IPv6 connections too
     listenHost: 0.0.0.0
@@ -212,6 +214,7 @@ containerSecurityContext:
 # -- When a container's own `securityContext` gets the fields that the restricted standard requires: `auto`, `always` or `never`
 # The fields are `allowPrivilegeEscalation` and `capabilities.drop` of `containerSecurityContext`. `auto` adds them if the namespace's
 # label enforces the standard, which `helm template` and Argo CD cannot see: docs/kubernetes-rights.md#pod-security-and-openshift.
+# These fields break images that use `sudo` or file capabilities.
 completeSecurityContexts: auto
 # -- Run the pods on the host network. Each replica then needs its own node, because all replicas use the same ports
 # The restricted Pod Security Standard forbids this. The chart places the pods on different nodes, unless you set a `podAntiAffinity`.
@@ -463,6 +466,7 @@ label:
   # then checks nothing: see `appHealth.target`.
   enabled: true
   # -- Tool whose role label key and values to use: `bellwether`, `leader-labeler`, `leader-elector`, `patroni`, `spilo` or `vault`
+  # Two tools must not manage the same label, so stop the other tool's pods first: docs/migration.md#cut-over-without-two-leaders.
   preset: bellwether
   # -- Key of the label that shows a pod's role. Default: set by `label.preset`, normally `bellwether.dev/role`
   key: ""
@@ -552,6 +556,7 @@ sidecar:
     failureThreshold: 3
   # -- Stop a rollout whose new pods could not lead, by keeping them unready while an older pod leads
   # See docs/kubernetes.md#a-rollout-with-a-wrong-setting.
+  # Turn it off if the probe in `appHealth.target` succeeds only in a ready pod, for example because it goes through the pod's Service.
   rolloutGate: true
   # -- Additional flags for `bellwether run` or `bellwether exec`. A flag overrides the chart value for the same setting
   extraArgs: []
@@ -659,6 +664,7 @@ service:
     # -- Create a headless Service for a StatefulSet, which gives each pod its own DNS name
     enabled: true
     # -- Name of the StatefulSet's headless Service. If you disable that Service, name an existing one. Default: `<full name>-pods`
+    # Kubernetes cannot change this in an existing StatefulSet, so uninstall the release first.
     name: ""
     # -- Publish DNS records for pods that are not ready too, so that the pods can find each other while they start
     publishNotReadyAddresses: true

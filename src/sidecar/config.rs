@@ -86,6 +86,11 @@ impl Config {
         self.election.timings = self.election.timings.without_deputy();
     }
 
+    /// Whether each new leader is named on stdout, where programs may read it from the sidecar that this one replaces.
+    pub(super) fn prints_leaders(&self) -> bool {
+        matches!(self.compat, Some(Compat::LeaderElector | Compat::Instana)) && !self.runs_a_command()
+    }
+
     /// Whether this is `bellwether exec`. Then stdout and the signals are for the command.
     #[must_use]
     pub fn runs_a_command(&self) -> bool {

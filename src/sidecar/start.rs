@@ -97,7 +97,7 @@ pub(super) async fn start(config: &mut Config) -> Result<Process, SidecarError> 
         locks,
         shared,
         metrics,
-        reporter: Reporter::new(me, &config.pod_label, config.compat.filter(|_| !config.runs_a_command())),
+        reporter: Reporter::new(me, &config.pod_label, config.prints_leaders()),
         lead_events: LeadEvents::new(me.identity.clone()),
         unlogged: Vec::new(),
         signals,

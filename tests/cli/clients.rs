@@ -251,7 +251,7 @@ fn without_etcd_status_names_no_leader_and_no_heir() {
     (body["etcd"], body["name"]) = (json!("unreachable"), json!(""));
     let out = table_of(&body);
     assert!(out.contains("\nLeader    unknown\n"), "{out}");
-    assert!(out.contains("\nNote      this sidecar gets no usable answer from etcd"), "{out}");
+    assert!(out.contains("\nNote      this sidecar cannot use etcd"), "{out}");
     assert_eq!(out.matches("  unknown  ").count(), 3, "{out}");
 }
 
@@ -307,7 +307,7 @@ fn status_shows_how_each_term_ended_and_for_how_long_nobody_led() {
         table_of(&body),
         "TERM   LEADER  FIRST SEEN  ENDED     THEN NO LEADER FOR\n\
          48213  web-0   d           -         -\n\
-         9      web-1   c           expired   6ms to 15.0s\n\
+         9      web-1   c           expired   up to 15.0s\n\
          5      web-2   b           released  8ms\n\
          3      web-0   a           unknown   unknown\n",
     );

@@ -171,7 +171,7 @@ impl NotLeading {
     pub fn sentence(&self) -> String {
         match self {
             Self::Starting => "it is starting: it has not read the lock yet, or has not joined the election".into(),
-            Self::EtcdUnreachable => "etcd does not answer, or refuses; the holder of the lock is not known".into(),
+            Self::EtcdUnreachable => "etcd does not respond, or refuses this sidecar; the holder of the lock is not known".into(),
             Self::IdentityTaken => {
                 "another process has the same identity; if that one has ended, this lasts one lease at most; otherwise give \
                  each replica its own --identity"

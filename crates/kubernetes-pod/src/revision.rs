@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// The labels in which a Deployment, a `StatefulSet` or `DaemonSet`, and Argo Rollouts give a pod its revision.
 /// `--pod-revision` cannot replace them, because it may have any value, and does not give the other pods' revisions.
-/// Any other controller works if it owns its pods and sets one of them, as OpenKruise's `CloneSet` does.
+/// Any other controller works if it owns its pods and sets one of them, as Kruise's `CloneSet` does.
 const REVISION_LABELS: [&str; 3] = ["pod-template-hash", "controller-revision-hash", "rollouts-pod-template-hash"];
 /// A list cannot select pods by their owner. Most workloads have one of these labels, and keep it in all revisions.
 const WORKLOAD_LABELS: [&str; 3] = ["app.kubernetes.io/instance", "app.kubernetes.io/name", "app"];

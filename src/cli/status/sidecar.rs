@@ -209,7 +209,7 @@ fn notes(body: &StatusBody, line: ListState<'_>, evidence: LeaderEvidence) -> Ve
             (None, Some(_)) => "the store of the lock",
             (None, None) => "the API server",
         };
-        notes.push(format!("this sidecar gets no usable answer from {store}: this status is from its last contact"));
+        notes.push(format!("this sidecar cannot use {store}: this status is from its last contact"));
     }
     if let Some(why) = body.blocked.as_ref().filter(|why| body.not_leading.as_ref() != Some(why)) {
         notes.push(format!("{} could not lead even with a free lock: {why}", body.summary.identity));
@@ -240,6 +240,9 @@ fn notes(body: &StatusBody, line: ListState<'_>, evidence: LeaderEvidence) -> Ve
 fn endpoint_note(endpoint: &EndpointBody) -> Option<String> {
     let EndpointBody { url, health, failed_operation, failure, .. } = endpoint;
     match health.as_str() {
+        "failing" if failure.as_deref() == Some("unauthenticated") => {
+            Some(format!("endpoint {url} refuses the login; check --etcd-user and its password"))
+        }
         "failing" => {
             let operation = failed_operation.as_deref().unwrap_or("unknown");
             let failure = failure.as_deref().unwrap_or("unknown");

@@ -19,9 +19,8 @@ pub fn table(terms: &[TermBody], is_held: bool, style: Style) -> Table {
         let gap = match (it.leaderless_min_ms.map(rounded), it.leaderless_max_ms.map(rounded)) {
             (None, None) => if index == 0 { "-" } else { "unknown" }.into(),
             (Some(least), Some(most)) if least == most => most,
-            (Some(least), Some(most)) => format!("{least} to {most}"),
             (Some(least), None) => format!("at least {least}"),
-            (None, Some(most)) => format!("at most {most}"),
+            (_, Some(most)) => format!("up to {most}"),
         };
         [it.term.to_string(), printable(&it.name), style.time(&it.seen_at), ended, gap]
     };

@@ -45,12 +45,12 @@ impl DeputyLog {
         let deputy = printable(deputy.as_str());
         match why {
             Dismissal::Silent => {
-                self.lack(format_args!("replacing the deputy {deputy}: it has not responded to a heartbeat in time"));
+                self.lack(format_args!("dismissing the deputy {deputy}: it has not responded to a heartbeat in time"));
             }
-            Dismissal::Closed => info!("replacing the deputy {deputy}: it stops, or its connection has ended"),
-            Dismissal::Replaced => info!("replacing the deputy {deputy}: another standby is better suited"),
+            Dismissal::Closed => info!("dismissing the deputy {deputy}: it stops, or its connection has ended"),
+            Dismissal::Replaced => info!("dismissing the deputy {deputy}: another standby is better suited"),
             Dismissal::Corrupt => {
-                info!("replacing the deputy {deputy}: etcd is corrupt, and would refuse its release");
+                info!("dismissing the deputy {deputy}: etcd is corrupt, and would refuse its release");
             }
         }
     }

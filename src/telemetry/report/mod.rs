@@ -6,6 +6,7 @@ mod handover;
 mod label;
 mod lasting_fault;
 mod lead_events;
+mod leader;
 mod locks;
 mod record;
 mod terms;
@@ -26,17 +27,16 @@ use bellwether_types::named::Named as _;
 use bellwether_types::time::{ClockReading, Instant};
 use tracing::{debug, error, info, warn};
 
-use super::outlet::STDOUT;
-use crate::api::Compat;
 use crate::driver::ElectionConfig;
 use label::LabelReporter;
 pub use label::announce_label;
 use lasting_fault::LastingFault;
 pub use lead_events::LeadEvents;
+use leader::LeaderLog;
 pub use locks::LockReporter;
 use record::RecordFailure;
 pub use terms::warning_event;
-use transition::{term_and_epoch, transition};
+use transition::transition;
 
 /// A fault that needs a person is logged again after this time. So the last minutes of a log show it, and still have
 /// room for other lines.
@@ -59,13 +59,9 @@ pub struct Reporter {
     has_deputies: bool,
     deputy: deputy::DeputyLog,
     endpoints: Vec<String>,
-    /// Whether each new leader is also named on stdout. The sidecar of `--compat` did that, and programs may read it there.
-    prints_leaders: bool,
+    leader: LeaderLog,
     /// Whether the log says that the store does not respond, but not yet that it is back.
     is_store_silent: bool,
-    /// Whether the leader in the last notice was this candidate. Then the lines about its transitions already report
-    /// the change.
-    led: bool,
     /// Whether the log says that the leader's keep-alive stream ended, but not yet what followed.
     stream_ended: bool,
     /// The failures that go on. The first failure of a series is logged, and later ones at intervals. Has at most one
@@ -104,7 +100,7 @@ fn note_failure<Key: Eq + Hash>(
 impl Reporter {
     /// Logs through `tracing`.
     #[must_use]
-    pub fn new(config: &ElectionConfig, label: &PodLabelConfig, compat: Option<Compat>) -> Self {
+    pub fn new(config: &ElectionConfig, label: &PodLabelConfig, prints_leaders: bool) -> Self {
         Self {
             identity: config.identity.clone(),
             lock_key: config.lock().key().cloned(),
@@ -113,9 +109,8 @@ impl Reporter {
             has_deputies: config.timings.promise().is_some(),
             deputy: deputy::DeputyLog::new(&config.timings),
             endpoints: config.lock().endpoints().to_vec(),
-            prints_leaders: matches!(compat, Some(Compat::LeaderElector | Compat::Instana)),
+            leader: LeaderLog::new(prints_leaders),
             is_store_silent: false,
-            led: false,
             stream_ended: false,
             failing: HashMap::new(),
             failing_record: HashMap::new(),
@@ -139,7 +134,7 @@ impl Reporter {
                 transition(*from, *to, *reason, *term, self.has_deputies, obstacle);
                 self.label.on_transition(*to);
             }
-            Notice::LeaderChanged { leader, term } => self.leader_changed(leader.as_ref(), *term),
+            Notice::LeaderChanged { leader, term } => self.leader.changed(leader.as_ref(), *term, &self.identity),
             Notice::Renewed(took) => self.renewed(*took),
             // A renewal is tried again well before `until`. If it keeps failing, other log lines report what follows.
             Notice::RenewalFailed(failure) => debug!(result = failure.as_str(), "a renewal failed"),
@@ -225,24 +220,6 @@ impl Reporter {
         debug!(took_ms = millis(took), "lease renewed");
         if std::mem::take(&mut self.stream_ended) {
             info!("the lock was renewed in time, so this replica keeps leading");
-        }
-    }
-
-    fn leader_changed(&mut self, leader: Option<&Identity>, term: Option<Term>) {
-        let led = std::mem::replace(&mut self.led, leader == Some(&self.identity));
-        let Some(leader) = leader else {
-            if led {
-                debug!("no leader is known");
-            } else {
-                info!("no leader is known");
-            }
-            return;
-        };
-        let name = printable(leader.as_str());
-        let (term, epoch) = term_and_epoch(term);
-        info!(leader = %name, term, epoch, "{name} is the leader");
-        if self.prints_leaders {
-            STDOUT.send(format!("{name} is the leader\n").as_bytes());
         }
     }
 

@@ -40,7 +40,7 @@ fn reported(notices: &[Notice]) -> Vec<String> {
         .with_writer(move || writer.clone())
         .finish();
     tracing::subscriber::with_default(subscriber, || {
-        let mut reporter = Reporter::new(&election(), &NO_LABEL, None);
+        let mut reporter = Reporter::new(&election(), &NO_LABEL, false);
         for (second, notice) in (0..).zip(notices) {
             let boot = Instant::from_nanos(0).after(Duration::from_secs(second));
             reporter.report(
