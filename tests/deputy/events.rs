@@ -56,7 +56,7 @@ impl Election {
         figure("a frozen leader is replaced after", format_args!("{:?}", next.sample.received.since(frozen)));
         ensure!(self.group.sidecar(&deputy)?.metric("bellwether_deputy_releases_total")? >= Some(1.0));
         self.group.sidecar(&lead.name)?.thaw()?;
-        self.group.wait_for_log(&lead.name, "its deputy may have released it")?;
+        self.group.wait_for_log(&lead.name, "or its deputy has released it")?;
         self.group.elect(&lead.name).map(drop)
     }
 
