@@ -169,7 +169,11 @@ async fn connect(address: &str) -> io::Result<TcpStream> {
     connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
     match connector.oneshot(format!("http://{address}").parse().map_err(io::Error::other)?).await {
         Ok(stream) => Ok(stream.into_inner()),
-        Err(error) => Err(io::Error::other(error.source().unwrap_or(&error).to_string())),
+        Err(error) => Err(match error.source().and_then(|source| source.downcast_ref().map(io::Error::kind)) {
+            // The library calls this an elapsed deadline.
+            Some(kind @ io::ErrorKind::TimedOut) => kind.into(),
+            Some(_) | None => io::Error::other(error.source().unwrap_or(&error).to_string()),
+        }),
     }
 }
 

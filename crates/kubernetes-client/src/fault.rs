@@ -1,8 +1,8 @@
 //! Failures of calls to the API server.
 
 use std::error::Error;
-use std::fmt;
 use std::time::Duration;
+use std::{fmt, io};
 
 use bellwether_types::ids::shortened;
 use bellwether_types::named::Named as _;
@@ -238,7 +238,10 @@ impl ApiFault {
         let kube::Error::Api(status) = error else {
             let cause = innermost(error);
             let code = if cause.is::<GivenUp>() { ApiCode::Timeout } else { ApiCode::Unavailable };
-            return Self::new(operation, code, cause.to_string());
+            // The TLS library describes a server that has stopped with a link to its own manual.
+            let is_closed =
+                cause.downcast_ref().is_some_and(|io: &io::Error| io.kind() == io::ErrorKind::UnexpectedEof);
+            return Self::new(operation, code, if is_closed { "connection closed".into() } else { cause.to_string() });
         };
         let retry_after = status.details.as_ref().map(|details| details.retry_after_seconds).filter(|s| *s > 0);
         Self {
