@@ -210,8 +210,9 @@ impl RolloutGate {
             if let FirstProbe::Awaited(cause) = &*self.first_probe.borrow() {
                 report_fault(format!(
                     "its application has passed the probe of --app-health (appHealth.target in the charts): {}. If it \
-                     only needs longer than {} to start, the rollout continues when the probe passes, and a higher appHealth.startGrace \
-                     avoids this warning. If the probe needs this pod to be ready, turn the gate off (sidecar.rolloutGate)",
+                     only needs longer than {} to start, the rollout continues when the probe passes, and a higher \
+                     appHealth.startGrace avoids this warning. If the probe needs this pod to be ready, turn the gate off \
+                     (sidecar.rolloutGate)",
                     cause.as_deref().unwrap_or("no probe has ended yet"),
                     HumanDuration(self.start_grace)
                 ));
@@ -246,7 +247,8 @@ async fn nothing_to_protect(pods: &mut OtherRevisions, rollout: &Rollout) -> Str
         }
     }
     info!(
-        "an older pod has kept leading for {}, so the fault lies with this pod, which stays unready while that pod is ready",
+        "an older pod has kept leading for {}, so the rollout waits until this pod could lead too, or no \
+         older pod is ready",
         HumanDuration(OWN_FAULT_AFTER)
     );
     let mut is_needed = Streak::default();
