@@ -382,9 +382,12 @@ async fn the_log_does_not_take_a_refusal_for_an_outage() -> Result<()> {
         sidecar.wait_for_log("etcd keeps refusing requests")?;
         let log = sidecar.log().concat();
         ensure!(log.contains(advice) && !log.contains("does not respond") && !log.contains("responds again"), "{log}");
-        Ok(())
+        Ok(sidecar)
     };
     refused("/other/web", "on the key /other/web and on the prefix /other/web/")?;
     fs::write(etcd.path("password"), "wrong")?;
-    refused("/bellwether/web", "check --etcd-user and its password")
+    let sidecar = refused("/bellwether/web", "check --etcd-user and its password")?;
+    let status = support::bellwether().args(["status", "--api", &sidecar.http().to_string()]).output()?;
+    ensure!(String::from_utf8_lossy(&status.stdout).contains("refuses the login; check --etcd-user"), "{status:?}");
+    Ok(())
 }

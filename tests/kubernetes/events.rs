@@ -58,6 +58,7 @@ fn time(event: &Value) -> Result<Timestamp> {
 async fn each_start_and_end_of_a_lead_is_an_event_on_the_pod() -> Result<()> {
     let begin = Timestamp::now();
     let mut fixture = PodFixture::settled_with(&["web-0", "web-1"]).await?;
+    fixture.sidecar("web-0")?.wait_for_log("this pod has the label bellwether.dev/role=leader")?;
     fixture.resign("web-0")?;
     wait_for_notes(&fixture, "web-1", &["web-1 became leader"])?;
     wait_for_notes(&fixture, "web-0", &["web-0 became leader", "web-0 stopped leading"])?;
