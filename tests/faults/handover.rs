@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use bellwether_election::etcd::FRONT_SIZE;
 use nix::sys::signal::Signal;
-use support::Moment;
 use support::etcd::security::LOCK_KEY;
 use support::group::{NEVER_EXPIRES, SidecarGroup};
+use support::{Moment, eventually};
 
 use crate::fixture::{VALID_UNTIL_LEASE_END, one_member};
 
@@ -33,17 +33,16 @@ async fn the_last_of_a_long_line_names_each_new_leader_and_leads_when_everybody_
     let new = group.wait_for_next_term(&old)?;
     let told = group.wait_for("last", |_, body| body["name"] == *new.name)?;
     ensure!(told["term"].as_u64() == Some(new.term.1), "{told} and {new:?}");
-    let announced = etcd.get(&format!("{LOCK_KEY}/announced")).await?.context("the new leader was not announced")?;
+    // A sidecar that has just joined can learn of the leader from its own read, before the announcement is written.
+    let announcement = async || etcd.get(&format!("{LOCK_KEY}/announced")).await;
     let expected = format!(r#"{{"version":1,"identity":"{}","token":{}}}"#, new.name, new.term.1);
-    ensure!(announced == expected, "{announced}");
+    eventually(&expected, async || Ok(announcement().await?.is_some_and(|it| it == expected))).await?;
     for name in &before[1..] {
         group.sidecar(name)?.signal(Signal::SIGTERM)?;
     }
     group.wait_for("last", |status, _| status == 200)?;
-    ensure!(
-        etcd.get(&format!("{LOCK_KEY}/announced")).await?.is_none(),
-        "the announcement outlived the lease of its sidecar"
-    );
+    // The old leader releases the lock before it revokes its lease.
+    eventually("the announcement ends with its sidecar's lease", async || Ok(announcement().await?.is_none())).await?;
     group.end()?;
     Ok(())
 }
