@@ -46,6 +46,7 @@ pub struct Scenario {
     pub title: &'static str,
     pub namespace: String,
     release: &'static str,
+    chart: PathBuf,
     /// The values for the store, unless a test's own values name another.
     lock: &'static [&'static str],
     server: ApiServer,
@@ -58,7 +59,7 @@ impl Scenario {
         let server = Cluster::shared()?;
         let namespace = server.admin().create_namespace("scenario", PodSecurity::Privileged)?;
         let helm = Helm::new(4, &server)?;
-        Ok(Self { title, namespace, release: "demo", lock: &[TRIAL_ETCD], server, helm })
+        Ok(Self { title, namespace, release: "demo", chart: chart(), lock: &[TRIAL_ETCD], server, helm })
     }
 
     /// Like [`begin`](Self::begin), with these names. No other scenario may use the namespace.
@@ -66,12 +67,18 @@ impl Scenario {
         let server = Cluster::shared()?;
         server.admin().post("/api/v1/namespaces", &json!({"metadata": {"name": namespace}}))?.ok()?;
         let helm = Helm::new(4, &server)?;
-        Ok(Self { title, namespace: namespace.to_owned(), release, lock: &[TRIAL_ETCD], server, helm })
+        Ok(Self { title, namespace: namespace.to_owned(), release, chart: chart(), lock: &[TRIAL_ETCD], server, helm })
     }
 
     /// Lets the release elect its leader with a Lease object.
     pub fn with_a_lease(mut self) -> Self {
         self.lock = &["--set", "lock.kind=lease"];
+        self
+    }
+
+    /// Lets the release use this chart, with only the values that the test gives it.
+    pub fn with_chart(mut self, chart: PathBuf) -> Self {
+        (self.chart, self.lock) = (chart, &[]);
         self
     }
 
@@ -111,8 +118,10 @@ impl Scenario {
 
     /// `helm install` with these arguments; returns when everything is ready.
     pub fn install(&self, arguments: &[&str]) -> Result<HelmOutput> {
-        let chart = chart();
-        self.install_chart(chart.to_str().context("the path is text")?, &[arguments, self.lock, &PATIENT_TEST].concat())
+        self.install_chart(
+            self.chart.to_str().context("the path is text")?,
+            &[arguments, self.lock, &PATIENT_TEST].concat(),
+        )
     }
 
     pub fn install_chart(&self, chart: &str, arguments: &[&str]) -> Result<HelmOutput> {
@@ -121,8 +130,7 @@ impl Scenario {
 
     /// `helm upgrade`; returns when every pod is a new one and ready.
     pub fn upgrade(&self, arguments: &[&str]) -> Result<HelmOutput> {
-        let chart = chart();
-        let chart = chart.to_str().context("the path is text")?;
+        let chart = self.chart.to_str().context("the path is text")?;
         self.helm(
             &[&["upgrade", self.release, chart, "--wait", "--timeout", HELM_TIMEOUT], arguments, self.lock].concat(),
         )

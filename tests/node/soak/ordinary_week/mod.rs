@@ -1,4 +1,4 @@
-//! What happens to one release in an ordinary week, with the values of docs/kubernetes.md.
+//! What happens to one release in an ordinary week, with the README's values and nothing else.
 //!
 //! In each step, two pods never work, nobody repairs anything, and the work resumes soon after a pod and the store are up.
 //! `make soak ONLY=ordinary_week` prints how long no work was done.
@@ -11,12 +11,14 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use support::cluster::RunningProcess;
 
+use self::route::Route;
 use self::store::Store;
 use self::week::{Up, Week};
 use crate::journal::Journal;
 use crate::nodes::{Unplugged, wait_for_usable_nodes, with_node_drained};
 use crate::rollouts::HANDOVERS_MAX;
 
+mod route;
 mod store;
 mod week;
 
@@ -29,21 +31,28 @@ const FAILOVER_MAX: f64 = 5.0;
 const SWITCHOVER_MAX: f64 = 2.0;
 /// After an outage of the API server, Kubernetes' controllers can need this long to watch again, which would delay the next step.
 const CONTROLLER_BACKOFF: Duration = Duration::from_secs(60);
+/// Kubernetes leaves the pods on an unreachable node for this long before it replaces them.
+const DEFAULT_TOLERATION: Duration = Duration::from_secs(300);
 const SAME_VALUES: &str = "--reset-then-reuse-values";
 
 #[test]
 fn on_etcd() -> Result<()> {
-    play(Week::begin("an ordinary week on etcd", Store::etcd)?)
+    play(Week::begin("an ordinary week on etcd", Route::Chart, Store::etcd)?)
 }
 
 #[test]
 fn on_a_lease() -> Result<()> {
-    play(Week::begin("an ordinary week on a Lease", |_| Ok(Store::Lease))?)
+    play(Week::begin("an ordinary week on a Lease", Route::Chart, |_| Ok(Store::Lease))?)
+}
+
+#[test]
+fn through_the_library_chart() -> Result<()> {
+    play(Week::begin("an ordinary week with the library, on etcd", Route::library()?, Store::etcd)?)
 }
 
 #[test]
 fn control_with_a_long_lease_the_work_does_not_resume_in_time() -> Result<()> {
-    let mut week = Week::begin("control: a Lease of 1 min", |_| Ok(Store::Lease))?;
+    let mut week = Week::begin("control: a Lease of 1 min", Route::Chart, |_| Ok(Store::Lease))?;
     week.step("install", |week| week.install(&["--set=timings.leaseTtl=1m,timings.failoverTime=4s"]))?;
     let error = week.step("all replicas crash", crash_all).err().context("the work has resumed in time")?;
     ensure!(error.root_cause().to_string().contains("nobody worked"), error);
@@ -81,7 +90,7 @@ fn roll_out_rendered(week: &mut Week) -> Result<Up> {
 
 fn upgrade_wrongly_and_roll_back(week: &mut Week) -> Result<Up> {
     let (mistake, cause) = week.store.mistake();
-    week.scenario.upgrade_times_out(&[SAME_VALUES, "--set", mistake])?;
+    week.scenario.upgrade_times_out(&[SAME_VALUES, &week.route.set(mistake)])?;
     week.scenario.wait_for_event(cause)?;
     week.scenario.helm(&["rollback", "demo", "--wait"])?;
     Ok(Up::Throughout)
@@ -96,6 +105,9 @@ fn lose_the_leaders_node(week: &mut Week, up: Up) -> Result<Up> {
     ensure!((survivors > 0) == matches!(up, Up::Throughout), "the other node has {survivors} replicas");
     let unplugged = Unplugged::node_of(&leader)?;
     week.node_died_at = Some(Journal::now()?);
+    if survivors == 0 {
+        thread::sleep(DEFAULT_TOLERATION);
+    }
     week.scenario
         .wait_for("a pod on the other node", || Ok(week.scenario.replicas()?.into_iter().find(is_elsewhere)))?;
     week.scenario.wait_for_leader(is_elsewhere)?;

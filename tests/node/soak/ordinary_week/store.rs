@@ -1,4 +1,4 @@
-//! The stores of the week, set up as the production checklist says.
+//! The stores of the week, set up as the README says.
 
 use std::thread;
 use std::time::Duration;
@@ -27,9 +27,9 @@ impl Store {
         Ok(Self::Etcd(Box::new(EtcdWithUsers::start_for_the_chart(scenario, options)?)))
     }
 
-    /// The manual's values for production, for this store.
+    /// The README's values, for this store.
     pub fn values(&self) -> Result<Value> {
-        let mut values: Value = serde_norway::from_str(Document::read("kubernetes.md")?.example("values")?)?;
+        let mut values: Value = serde_norway::from_str(Document::read("../README.md")?.example("values")?)?;
         match self {
             Self::Etcd(etcd) => {
                 values["etcd"]["endpoints"] =
@@ -37,7 +37,7 @@ impl Store {
             }
             Self::Lease => {
                 values.as_object_mut().context("the values are no mapping")?.remove("etcd");
-                values["lock"] = json!({"kind": "lease", "flowSchema": {"enabled": true}});
+                values["lock"] = json!({"kind": "lease"});
             }
         }
         Ok(values)

@@ -5,17 +5,15 @@ use std::ops::RangeInclusive;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
-use support::kubernetes::helm::chart;
 use tempfile::NamedTempFile;
 
+use super::route::Route;
 use super::store::Store;
 use crate::deputy::wait_for_deputy_among;
 use crate::journal::{Journal, Run};
 use crate::nodes::wait_for_usable_nodes;
 use crate::scenario::{POLL_INTERVAL, Scenario};
 
-const APPLICATION: &str =
-    concat!("--values=", env!("CARGO_MANIFEST_DIR"), "/tests/node/soak/ordinary_week/values.yaml");
 const REPLICAS: usize = 3;
 /// Seconds. The application works about ten times a second, so a shorter pause is its own.
 const GAP_MIN: f64 = 0.3;
@@ -49,6 +47,7 @@ impl Cost {
 
 pub struct Week {
     pub scenario: Scenario,
+    pub route: Route,
     pub store: Store,
     journal: Journal,
     steps: usize,
@@ -59,17 +58,17 @@ pub struct Week {
 }
 
 impl Week {
-    pub fn begin(title: &'static str, store: fn(&Scenario) -> Result<Store>) -> Result<Self> {
-        let scenario = Scenario::begin(title)?.restricted()?.with_monitoring_kinds()?;
+    pub fn begin(title: &'static str, route: Route, store: fn(&Scenario) -> Result<Store>) -> Result<Self> {
+        let scenario = Scenario::begin(title)?.restricted()?.with_chart(route.chart());
         wait_for_usable_nodes(&scenario)?;
         let (store, journal) = (store(&scenario)?, Journal::create(&scenario)?);
-        Ok(Self { scenario, store, journal, steps: 0, checked_until: Journal::now()?, node_died_at: None })
+        Ok(Self { scenario, route, store, journal, steps: 0, checked_until: Journal::now()?, node_died_at: None })
     }
 
-    /// A file with the manual's values, and the argument that names it.
+    /// A file with the README's values, and the argument that names it.
     fn values(&self) -> Result<(NamedTempFile, String)> {
         let file = NamedTempFile::new()?;
-        fs::write(&file, self.store.values()?.to_string())?;
+        fs::write(&file, self.route.values(self.store.values()?)?.to_string())?;
         let argument = format!("--values={}", file.path().display());
         Ok((file, argument))
     }
@@ -77,13 +76,14 @@ impl Week {
     /// `helm template` and `kubectl apply`.
     pub fn apply_rendered(&self, change: &str) -> Result<()> {
         let (_file, values) = self.values()?;
-        self.scenario.apply_rendered(&chart(), &[values, APPLICATION.to_owned(), change.to_owned()])
+        self.scenario.apply_rendered(&self.route.chart(), &[values, change.to_owned()])
     }
 
-    /// Installs the manual's values, and runs the checklist's two checks.
+    /// Installs the README's values, and runs the checklist's two checks.
     pub fn install(&self, changes: &[&str]) -> Result<Up> {
         let (_file, values) = self.values()?;
-        self.scenario.install(&[&[&values, APPLICATION], changes].concat())?;
+        let chart = self.route.chart();
+        self.scenario.install_chart(&chart.to_string_lossy(), &[&[values.as_str()], changes].concat())?;
         self.scenario.helm_test()?;
         let leader = self.settle()?;
         let name = leader["metadata"]["name"].as_str().context("a pod has a name")?;

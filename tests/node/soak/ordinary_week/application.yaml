@@ -1,7 +1,7 @@
-# Replaces the application in the values of docs/kubernetes.md.
+# Replaces the application in the README's values.
 # It asks before each piece of work, and works only while the response is valid.
 image: {registry: ""}
-podSecurityContext: {fsGroup: 1000}
+podSecurityContext: {runAsUser: 1000, fsGroup: 1000}
 volumes: [{name: journal, persistentVolumeClaim: {claimName: journal}}]
 containers:
   - name: web
