@@ -33,7 +33,11 @@ fn deputies() -> Deputies {
     let losses = |median| all.map(|loss| (loss, times(median))).to_vec();
     let outages = |(who, led)| all.map(|loss| (who, loss, (Duration::from_secs(led), UNDISTURBED)));
     Deputies {
-        failovers: vec![(Contestant::Lease, losses(1500.0)), (Contestant::ClientGo, losses(16000.0))],
+        failovers: vec![
+            (Contestant::Lease, losses(1500.0)),
+            (Contestant::ClientGo, losses(16000.0)),
+            (Contestant::ClientGoShort, losses(3000.0)),
+        ],
         total_losses: vec![
             (Contestant::Etcd, Duration::from_secs(14)),
             (Contestant::Lease, Duration::from_secs(16)),

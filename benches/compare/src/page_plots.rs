@@ -90,5 +90,6 @@ fn the_plots_name_each_elector_with_its_figure() {
         assert!(plots[plot].1.contains(label), "{} lacks {label}", plots[plot].0);
     }
     let seconds = |bars: Vec<Bar>| bars.iter().map(|bar| bar.time.as_secs_f64()).collect::<Vec<_>>();
-    assert_eq!(deputy_bars(&crate::fake::results().deputies).map(seconds), [[1.5, 16.0], [180.0, 9.0], [16.0, 17.0]]);
+    let bars = deputy_bars(&crate::fake::results().deputies).map(seconds);
+    assert_eq!(bars, [vec![1.5, 16.0, 3.0], vec![180.0, 9.0], vec![16.0, 17.0]]);
 }

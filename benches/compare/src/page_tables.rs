@@ -117,8 +117,8 @@ fn failovers(it: Gaps) -> Row {
     vec![
         ("", it.name),
         ("Trials", it.crashes.len().to_string()),
-        ("SIGTERM", percentile(&it.stops, 50.0)),
-        ("SIGTERM with `--answer-validity 0s`", percentile(&it.stops_at_once, 50.0)),
+        ("SIGTERM just after a 200", percentile(&it.stops, 50.0)),
+        ("SIGTERM, no valid 200", percentile(&it.stops_at_once, 50.0)),
         ("`kill -9`", percentile(&it.crashes, 50.0)),
         ("Longest after `kill -9`", percentile(&it.crashes, 100.0)),
     ]

@@ -47,11 +47,11 @@ pub struct Amount {
 
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, Serialize, Deserialize, VariantArray)]
 pub enum Contestant {
-    #[strum(serialize = "Default on etcd")]
+    #[strum(serialize = "Bellwether on etcd")]
     Etcd,
-    #[strum(serialize = "Default on a Lease")]
+    #[strum(serialize = "Bellwether on a Lease")]
     Lease,
-    #[strum(serialize = "Default on PostgreSQL")]
+    #[strum(serialize = "Bellwether on PostgreSQL")]
     Postgres,
     #[strum(serialize = "1 s on etcd")]
     QuickEtcd,
@@ -106,6 +106,11 @@ impl Contestant {
 
     pub const fn is_bellwether(self) -> bool {
         matches!(self.program(), Program::Bellwether(_))
+    }
+
+    /// etcd's Go library has a lease of 60 s by default, so the 15 s that it gets here favour it.
+    pub const fn has_default_timings(self) -> bool {
+        matches!(self, Self::Etcd | Self::Lease | Self::Postgres | Self::ClientGo | Self::EtcdElection)
     }
 
     /// Its failovers take much longer than the others.

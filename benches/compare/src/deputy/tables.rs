@@ -5,9 +5,10 @@ use crate::markdown::{Row, percentile, table};
 use crate::stats::{mebibytes, three_digits, whole, written};
 
 /// Each with the name of its marker.
-pub fn all(it: &Deputies) -> [(&'static str, String); 4] {
+pub fn all(it: &Deputies) -> [(&'static str, String); 5] {
     [
-        ("deputy, failovers", failovers(it)),
+        ("defaults", failovers(it, Contestant::has_default_timings)),
+        ("deputy, other timings", failovers(it, |who| !who.has_default_timings())),
         ("deputy, outages", outages(it)),
         ("deputy, changes", changes(it)),
         ("deputy, idle", idle(it)),
@@ -22,8 +23,8 @@ const fn title(loss: Loss) -> &'static str {
     }
 }
 
-fn failovers(deputies: &Deputies) -> String {
-    table(&deputies.failovers, |(who, losses)| {
+fn failovers(deputies: &Deputies, is_shown: fn(Contestant) -> bool) -> String {
+    table(deputies.failovers.iter().filter(|(who, _)| is_shown(*who)), |(who, losses)| {
         let trials = losses.first().map_or(0, |(_, times)| times.len());
         let mut row = vec![("", who.to_string()), ("Trials", trials.to_string())];
         row.extend(losses.iter().map(|(loss, times)| (title(*loss), percentile(times, 50.0))));

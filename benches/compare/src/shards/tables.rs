@@ -1,14 +1,16 @@
 //! The goals of shards, and their tables.
 
-use super::{Moves, Shards, Size};
+use super::{Kind, Moves, Shards, Size};
 use crate::markdown::{Row, percentile, table};
 use crate::names::tables::ratio;
 use crate::stats::{mebibytes, three_digits, whole};
 
-/// A handover needs reads, a watch and two answers besides its writes.
-const ORDERLY_RATIO_MAX: f64 = 3.0;
-/// After a kill, nobody must be told to stop first.
-const KILL_RATIO_MAX: f64 = 2.0;
+/// Besides its writes, a move needs a watch, a read of the members by each sidecar, and responses to the owners, because
+/// the former owner must have stopped. After a kill, the owners that receive the shards first read who is still alive.
+const MOVE_RATIO_MAX: f64 = 3.5;
+/// A sidecar that joins also reads all shards, which are eight times as many as move. Files need eleven system calls for
+/// each. On PostgreSQL it first opens three connections and checks the server on each, which takes two fifths of the time.
+const JOIN_RATIO_MAX: f64 = 6.0;
 /// For ten times the shards, with room for noise.
 const GROWTH_RATIO_MAX: f64 = 12.0;
 
@@ -28,10 +30,11 @@ impl Goal {
 impl Shards {
     /// Each event, its trials, and their median divided by that of the floor.
     pub fn events(&self) -> [(&'static str, &Moves, Goal); 3] {
+        let join = if matches!(self.store, Kind::File | Kind::Postgres) { JOIN_RATIO_MAX } else { MOVE_RATIO_MAX };
         [
-            ("joins", &self.joins, ORDERLY_RATIO_MAX),
-            ("leaves", &self.leaves, ORDERLY_RATIO_MAX),
-            ("is killed", &self.kills, KILL_RATIO_MAX),
+            ("joins", &self.joins, join),
+            ("leaves", &self.leaves, MOVE_RATIO_MAX),
+            ("is killed", &self.kills, MOVE_RATIO_MAX),
         ]
         .map(|(event, it, most)| (event, it, Goal::of(ratio(&it.times, &it.floor), most)))
     }
