@@ -1,6 +1,6 @@
 # The image of the sidecar: one static binary, the licences, nothing else. No shell, no libraries, no package manager.
 #
-#   docker buildx build --platform linux/amd64,linux/arm64 --tag bellwether:0.6.0 .
+#   docker buildx build --platform linux/amd64,linux/arm64 --tag bellwether:0.7.0 .
 #
 # `make image-archive` builds the image without an image builder. It takes the settings of the last stage from
 # packaging/image.json, and a test in tests/image fails if the two differ.
@@ -75,7 +75,7 @@ ENTRYPOINT ["/bellwether"]
 CMD ["run"]
 
 # Last, because these values change with every build and must not invalidate the layers above.
-ARG VERSION=0.6.0
+ARG VERSION=0.7.0
 ARG REVISION=
 ARG CREATED=
 ARG SOURCE=

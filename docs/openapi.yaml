@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: Bellwether
-  version: 0.6.0
+  version: 0.7.0
   license:
     name: Apache-2.0
     identifier: Apache-2.0

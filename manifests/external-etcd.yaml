@@ -18,7 +18,7 @@ metadata:
     app.kubernetes.io/component: replica
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   maxUnavailable: 1
   # A pod that is not healthy does not block a drain.
@@ -38,7 +38,7 @@ metadata:
     bellwether.dev/policy: demo-bellwether
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -48,7 +48,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 rules:
   # For the sidecar's own pod, whose status also shows whether the application runs, and for the election's pods with the leader's label.
   # There are no rights to update, create or delete, and none for sub-resources: `pods` does not include pods/exec,
@@ -67,7 +67,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -91,7 +91,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -110,7 +110,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: demo
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/component: replica
 spec:
   replicas: 3
@@ -165,7 +165,7 @@ spec:
       initContainers:
         # The last one: it starts after the application's init containers have ended, and the application starts when it listens.
         - name: "bellwether"
-          image: "bellwether:0.6.0"
+          image: "bellwether:0.7.0"
           imagePullPolicy: IfNotPresent
           # Makes it a native sidecar, which keeps running next to the containers.
           restartPolicy: Always

@@ -18,7 +18,7 @@ metadata:
     app.kubernetes.io/component: replica
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   maxUnavailable: 1
   # A pod that is not healthy does not block a drain.
@@ -39,7 +39,7 @@ metadata:
     bellwether.dev/lease: lease-bellwether
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -49,7 +49,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 rules:
   # Only the Lease that is the lock. RBAC cannot limit `create` to a name: the admission policy does that.
   - apiGroups: [coordination.k8s.io]
@@ -76,7 +76,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -100,7 +100,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -119,7 +119,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: lease
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/component: replica
 spec:
   replicas: 3
@@ -174,7 +174,7 @@ spec:
       initContainers:
         # The last one: it starts after the application's init containers have ended, and the application starts when it listens.
         - name: "bellwether"
-          image: "bellwether:0.6.0"
+          image: "bellwether:0.7.0"
           imagePullPolicy: IfNotPresent
           # Makes it a native sidecar, which keeps running next to the containers.
           restartPolicy: Always

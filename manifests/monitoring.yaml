@@ -11,7 +11,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: "WORKLOAD"
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     release: prometheus
 spec:
   selector:
@@ -31,7 +31,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: "WORKLOAD"
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     release: prometheus
 spec:
   groups:

@@ -20,7 +20,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/component: etcd-trial
 spec:
   podSelector:
@@ -42,7 +42,7 @@ metadata:
     app.kubernetes.io/component: replica
     app.kubernetes.io/instance: trial
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   maxUnavailable: 1
   # A pod that is not healthy does not block a drain.
@@ -62,7 +62,7 @@ metadata:
     bellwether.dev/policy: trial-bellwether
     app.kubernetes.io/instance: trial
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -72,7 +72,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 rules:
   # For the sidecar's own pod, whose status also shows whether the application runs, and for the election's pods with the leader's label.
   # There are no rights to update, create or delete, and none for sub-resources: `pods` does not include pods/exec,
@@ -91,7 +91,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -107,7 +107,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/component: etcd-trial
   annotations:
     bellwether.dev/trial: "One etcd member, only for trying things out: no replication, no TLS, no password. For any other use set etcd.endpoints."
@@ -134,7 +134,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -153,7 +153,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/component: replica
 spec:
   replicas: 3
@@ -208,7 +208,7 @@ spec:
       initContainers:
         # The last one: it starts after the application's init containers have ended, and the application starts when it listens.
         - name: "bellwether"
-          image: "bellwether:0.6.0"
+          image: "bellwether:0.7.0"
           imagePullPolicy: IfNotPresent
           # Makes it a native sidecar, which keeps running next to the containers.
           restartPolicy: Always
@@ -415,7 +415,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/component: etcd-trial
   annotations:
     bellwether.dev/trial: "One etcd member, only for trying things out: no replication, no TLS, no password. For any other use set etcd.endpoints."

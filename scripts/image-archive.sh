@@ -41,7 +41,7 @@ readonly name=$1 folder=$3 archive=$4 created=${CREATED:-1970-01-01T00:00:00Z}
 arch=$("$scripts/static-build.sh" architecture "$2")
 config=${5:-$(sidecar_config)}
 # A colon before the last slash belongs to the port of a registry.
-[[ ${name##*/} == ?*:?* && $name != *@* ]] || die "\"$name\" is not NAME:TAG, such as bellwether:0.6.0"
+[[ ${name##*/} == ?*:?* && $name != *@* ]] || die "\"$name\" is not NAME:TAG, such as bellwether:0.7.0"
 [[ -d $folder && -n $(ls -A "$folder") ]] || die "$folder is empty, or is no folder"
 
 # The work folder is next to the archive, so that a rename can put the complete archive into its place.

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.bellwether</groupId>
   <artifactId>bellwether-client</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <name>Bellwether client library</name>
   <description>Leader election and scheduled jobs that run once, for Java, Kotlin and Spring Boot.</description>
   <licenses>

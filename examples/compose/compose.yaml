@@ -4,7 +4,7 @@
 name: bellwether-demo
 
 x-sidecar: &sidecar
-  image: bellwether:0.6.0
+  image: bellwether:0.7.0
   restart: unless-stopped
   # More than --drain-timeout, so that the sidecar can release its locks before it is killed.
   stop_grace_period: 15s

@@ -12,7 +12,7 @@ Every template takes one dict:
 The version of the sidecar that these templates were written for. It equals the charts' appVersion; a check compares them.
 */}}
 {{- define "bellwether.appVersion" -}}
-0.6.0
+0.7.0
 {{- end }}
 
 {{/*

@@ -19,7 +19,7 @@
     <dependency>
       <groupId>dev.bellwether</groupId>
       <artifactId>bellwether-client</artifactId>
-      <version>0.6.0</version>
+      <version>0.7.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

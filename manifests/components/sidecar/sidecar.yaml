@@ -14,7 +14,7 @@ spec:
       automountServiceAccountToken: false
       initContainers:
         - name: bellwether
-          image: bellwether:0.6.0
+          image: bellwether:0.7.0
           imagePullPolicy: IfNotPresent
           # Makes it a native sidecar, which keeps running next to the containers.
           restartPolicy: Always

@@ -1,7 +1,7 @@
 # A CronJob whose command succeeds at most once for each scheduled time, and is tried again if it fails. It needs no sidecar.
 # Put the program into your image, and name that image below:
 #
-#   COPY --from=ghcr.io/ACCOUNT/bellwether:0.6.0 /bellwether /usr/local/bin/
+#   COPY --from=ghcr.io/ACCOUNT/bellwether:0.7.0 /bellwether /usr/local/bin/
 #
 #   kubectl apply --namespace NAMESPACE --kustomize manifests/examples/cron-job
 #   kubectl create job --namespace NAMESPACE --from cronjob/report catch-up

@@ -10,7 +10,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: example
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/component: etcd-trial
 spec:
   podSelector:
@@ -31,7 +31,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: example
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/component: etcd-trial
   annotations:
     bellwether.dev/trial: "One etcd member, only for trying things out: no replication, no TLS, no password. For any other use set etcd.endpoints."
@@ -51,7 +51,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: example
     app.kubernetes.io/name: bellwether
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
     app.kubernetes.io/component: etcd-trial
   annotations:
     bellwether.dev/trial: "One etcd member, only for trying things out: no replication, no TLS, no password. For any other use set etcd.endpoints."
