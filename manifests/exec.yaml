@@ -68,7 +68,7 @@ spec:
       volumes: [{name: bellwether-binary, emptyDir: {}}]
       initContainers:
         - name: bellwether
-          image: bellwether:0.6.0
+          image: bellwether:0.7.0
           args: [copy-binary, /shared]
           volumeMounts: [{name: bellwether-binary, mountPath: /shared}]
           resources: {requests: {cpu: 10m, memory: 16Mi}, limits: {memory: 96Mi}}
