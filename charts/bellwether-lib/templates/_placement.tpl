@@ -17,7 +17,7 @@ the API server merges those into the selector, and then refuses a copy of the po
 {{- toYaml $affinity -}}
 {{- end }}
 
-{{/* An item for a pod that has `topologySpreadConstraints` anyway. It keeps the leader and its deputy apart, and is empty without a deputy. */}}
+{{/* An item for a pod that has `topologySpreadConstraints` anyway. It keeps the leader and its deputy apart, and is empty unless a failover time is set. */}}
 {{- define "bellwether.nodeSpread" -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
 {{- if $settings.deputy.port -}}
