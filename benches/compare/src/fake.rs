@@ -43,7 +43,9 @@ fn deputies() -> Deputies {
             (Contestant::Lease, Duration::from_secs(16)),
             (Contestant::ClientGo, Duration::from_secs(17)),
         ],
-        outages: [(Contestant::Lease, 180), (Contestant::ClientGo, 9)].map(outages).concat(),
+        outages: [(Contestant::Lease, 180), (Contestant::ClientGo, 9), (Contestant::ClientGoShort, 2)]
+            .map(outages)
+            .concat(),
         changes: vec![(Contestant::Etcd, Change::Killed, (Duration::from_secs(2), UNDISTURBED))],
         idle: vec![(Contestant::Etcd, 3, [idle(60.0), idle(30.0)])],
     }

@@ -91,5 +91,5 @@ fn the_plots_name_each_elector_with_its_figure() {
     }
     let seconds = |bars: Vec<Bar>| bars.iter().map(|bar| bar.time.as_secs_f64()).collect::<Vec<_>>();
     let bars = deputy_bars(&crate::fake::results().deputies).map(seconds);
-    assert_eq!(bars, [vec![1.5, 16.0, 3.0], vec![180.0, 9.0], vec![16.0, 17.0]]);
+    assert_eq!(bars, [vec![1.5, 16.0, 3.0], vec![180.0, 9.0, 2.0], vec![16.0, 17.0]]);
 }

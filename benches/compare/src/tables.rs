@@ -250,7 +250,7 @@ pub fn api_load(results: &Results) -> String {
 fn the_verdict_shows_a_requirement_that_is_missed() {
     let text = verdict(&requirements::of(&crate::fake::results())).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
-        text.starts_with("46 of 49 requirements hold.") && text.contains("| ≤ 3.00 × | 3.50 × | **NO** |"),
+        text.starts_with("49 of 51 requirements hold.") && text.contains("| ≤ 3.00 × | 3.50 × | **NO** |"),
         "{text}"
     );
 }
