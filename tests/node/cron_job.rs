@@ -30,7 +30,8 @@ fn run_job(script: &str) -> Result<(String, Vec<i64>)> {
     let pod =
         json!({"containers": [container], "volumes": [{"name": "programs", "hostPath": {"path": programs.path()}}]});
     let patch = json!({"spec": {"suspend": true, "jobTemplate": {"spec": {"template": {"spec": pod}}}}});
-    scenario.kubectl(&["apply", "--kustomize", RECIPE])?;
+    // Both tests apply the same admission policy at once. If kubectl decided whether to create it, one could fail.
+    scenario.kubectl(&["apply", "--server-side", "--kustomize", RECIPE])?;
     scenario.kubectl(&["patch", "cronjob/report", "--patch", &patch.to_string()])?;
     scenario.kubectl(&["create", "job", "--from=cronjob/report", "now"])?;
 
