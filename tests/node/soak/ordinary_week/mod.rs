@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use support::Wait;
 use support::cluster::RunningProcess;
 
 use self::route::Route;
@@ -17,6 +18,7 @@ use self::week::{Up, Week};
 use crate::journal::Journal;
 use crate::nodes::{Unplugged, wait_for_usable_nodes, with_node_drained};
 use crate::rollouts::HANDOVERS_MAX;
+use crate::scenario::NODE_PATIENCE;
 
 mod route;
 mod store;
@@ -105,11 +107,8 @@ fn lose_the_leaders_node(week: &mut Week, up: Up) -> Result<Up> {
     ensure!((survivors > 0) == matches!(up, Up::Throughout), "the other node has {survivors} replicas");
     let unplugged = Unplugged::node_of(&leader)?;
     week.node_died_at = Some(Journal::now()?);
-    if survivors == 0 {
-        thread::sleep(DEFAULT_TOLERATION);
-    }
-    week.scenario
-        .wait_for("a pod on the other node", || Ok(week.scenario.replicas()?.into_iter().find(is_elsewhere)))?;
+    let wait = Wait::SELDOM.within(DEFAULT_TOLERATION + NODE_PATIENCE);
+    wait.until("a pod on the other node", || Ok(week.scenario.replicas()?.iter().any(is_elsewhere)))?;
     week.scenario.wait_for_leader(is_elsewhere)?;
     week.wait_for_work()?;
     drop(unplugged);
